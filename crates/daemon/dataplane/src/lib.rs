@@ -17,6 +17,7 @@ pub mod feed;
 mod flow_tag;
 mod gaps;
 mod host_filter;
+mod kernel_cut;
 mod overload;
 mod past;
 mod worker;

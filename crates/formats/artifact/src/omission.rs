@@ -53,6 +53,8 @@ pub enum OmissionCause {
     GaveWay,
     /// The full archive has evicted this part of a context.
     Evicted,
+    /// The link was too busy for the history in memory, so the kernel dropped bulk that every feed cuts.
+    BulkCut,
     /// A cause of a later version.
     #[serde(other)]
     Unknown,
@@ -72,5 +74,5 @@ trawl_text::wire_names! {
     OmissionCause:
     LinkDown InterfaceDown InterfaceSilent NoRoomForOtherFlows NoRoomForEventFlow ReadTimedOut OnlyFlowStarts
     OnlyOtherFlowStarts FlowLimit NotArchived SequenceGap OpeningMissing OnlyLoggedPacket NotRecorded Shunted GaveWay
-    Evicted Unknown
+    Evicted BulkCut Unknown
 }

@@ -192,6 +192,7 @@ fn cause(noted: trawl_control::OmissionCause) -> OmissionCause {
         Noted::OnlyLoggedPacket => OmissionCause::OnlyLoggedPacket,
         Noted::NotRecorded => OmissionCause::NotRecorded,
         Noted::Shunted => OmissionCause::Shunted,
+        Noted::BulkCut => OmissionCause::BulkCut,
         Noted::GaveWay => OmissionCause::GaveWay,
         Noted::Evicted => OmissionCause::Evicted,
         Noted::Unknown => OmissionCause::Unknown,

@@ -128,6 +128,7 @@ fn omit(manifest: &mut Manifest, cause: OmissionCause) -> &'static str {
         OmissionCause::OnlyLoggedPacket => "copy that the alert logged",
         OmissionCause::NotRecorded => "did not store 4.0 s",
         OmissionCause::Shunted => "dropped the bulk of fast flows",
+        OmissionCause::BulkCut => "bulk that no analyzer reads",
         OmissionCause::GaveWay => "loudest hosts gave way",
         OmissionCause::Evicted => "evicted the stored contexts",
         OmissionCause::Unknown => "ackets are missing for 4.0 s",

@@ -87,6 +87,7 @@ fn sum(interfaces: &[InterfaceStatus]) -> Counters {
         packets: each().map(|c| c.packets).sum(),
         bytes: each().map(|c| c.bytes).sum(),
         dropped_ring: each().map(|c| c.dropped_ring).sum(),
+        cut_in_kernel: each().filter_map(|c| c.cut_in_kernel).reduce(u64::saturating_add),
         shunted: each().filter_map(|c| c.shunted).reduce(u64::saturating_add),
         dropped_nic: each().map(|c| c.dropped_nic).sum(),
         nic_losses: each()

@@ -75,16 +75,13 @@ impl Totals {
             self.last_measured = rings;
         }
         let sum = |before: Option<u64>, now: Option<u64>| Some(before? + now?);
+        let of_either = |before: Option<u64>, now| before.into_iter().chain(now).reduce(u64::saturating_add);
         Counters {
             packets: self.before.packets + rings.packets,
             bytes: self.before.bytes + rings.bytes,
             dropped_ring: sum(self.before.dropped_ring, rings.dropped_ring),
-            shunted: self
-                .before
-                .shunted
-                .into_iter()
-                .chain(rings.shunted)
-                .reduce(u64::saturating_add),
+            cut_in_kernel: of_either(self.before.cut_in_kernel, rings.cut_in_kernel),
+            shunted: of_either(self.before.shunted, rings.shunted),
             dropped_nic: sum(self.before.dropped_nic, rings.dropped_nic),
             nic_losses: self.before.nic_losses.plus(rings.nic_losses),
         }

@@ -206,6 +206,12 @@ fn write_row(text: &mut String, row: &Row) {
             measured(c.dropped_nic)
         );
     }
+    if let Some(cut) = s.counters.cut_in_kernel {
+        let _ = writeln!(
+            text,
+            "  cut       {cut} packets of bulk that nothing wants, in the kernel"
+        );
+    }
     if let Some(traffic) = s.traffic.filter(|t| t.duplicates > 0 || t.erspan > 0) {
         let percent = |part: u64| part * 100 / traffic.frames.max(1);
         let (duplicates, erspan) = (percent(traffic.duplicates), percent(traffic.erspan));

@@ -107,6 +107,7 @@ impl LossSamples {
             nic_reading: until.nic_reading,
             offered: since(until.offered, then.offered),
             tagged: since(until.tagged, then.tagged),
+            ..Losses::default()
         }
     }
 

@@ -6,10 +6,11 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 use trawl_control::{CaptureNotes, Omission, StopReason};
+use trawl_history::archive::Gap;
 
 use super::destination::Destination;
 use super::event::EventCapture;
-use crate::clock;
+use crate::{clock, gaps};
 
 /// A capture lags until no queue has said so for this long.
 const LAGGING_NS: u64 = 50_000_000;
@@ -86,6 +87,8 @@ pub(crate) struct Window {
     pub flow_starts_room: u64,
     /// What the file lacks of the time before the complete histories.
     pub earlier_omissions: Mutex<Vec<Omission>>,
+    /// When the kernel had cut flows that the filter may match, for each queue.
+    pub cut_in_kernel: Mutex<Vec<Gap>>,
     /// See [`CaptureNotes::unauthenticated`].
     pub unauthenticated: AtomicBool,
 }
@@ -111,6 +114,7 @@ impl Window {
             event: None,
             flow_starts_room: 0,
             earlier_omissions: Mutex::default(),
+            cut_in_kernel: Mutex::default(),
             unauthenticated: AtomicBool::new(false),
         }
     }
@@ -163,6 +167,9 @@ impl Window {
     pub fn notes(&self) -> CaptureNotes {
         let mut notes = self.event.as_ref().map(EventCapture::notes).unwrap_or_default();
         notes.omissions.splice(..0, self.earlier_omissions.lock().clone());
+        let covered = self.start_ns().unwrap_or(0)..self.end_ns();
+        let cut = gaps::within(self.cut_in_kernel.lock().iter(), &covered);
+        notes.omissions.extend(gaps::omissions(cut));
         notes.unauthenticated = self.unauthenticated.load(Ordering::Relaxed);
         notes
     }

@@ -38,6 +38,7 @@ use crate::disk_history::writer::ToWriter;
 use crate::feed::direct::DirectFeed;
 use crate::feed::sender::{Feed, ToSender};
 use crate::feed::sink::FeedSink;
+use crate::kernel_cut::{CutLog, LinkLoad};
 use crate::overload::{FeedPressure, Shunter};
 use crate::ring::flow_history::FlowHistory;
 use crate::ring::history::{ExclusionTest, Position, QueueHistory};
@@ -135,6 +136,10 @@ pub(crate) struct ReceiveLoop {
     disk: Option<DiskSink>,
     archive: Option<Box<ArchiveSink>>,
     shunter: Shunter,
+    cut_log: CutLog,
+    load: LinkLoad,
+    /// Of the tap.
+    queue_count: usize,
     feed_pressure: FeedPressure,
     samples: LossSamples,
     traffic: TrafficSampler,
@@ -184,6 +189,9 @@ impl ReceiveLoop {
             disk: None,
             archive: None,
             shunter: Shunter::default(),
+            cut_log: CutLog::default(),
+            load: LinkLoad::default(),
+            queue_count: position.count,
             feed_pressure: FeedPressure::default(),
             last_tick_ns: 0,
             latest_clock_ns: 0,
@@ -243,6 +251,7 @@ impl ReceiveLoop {
         self.end_archive(self.latest_clock_ns);
         self.lift_all_shunts();
         self.shunter = Shunter::default();
+        self.cut_log = CutLog::default();
         self.totals.report().shunted.clear();
         self.ring.follow_clock();
         self.history.reset(now);
@@ -382,6 +391,11 @@ impl ReceiveLoop {
             Command::Capture(start, reply) => {
                 let mut sink = CaptureSink::new(start.window, start.out, &mut self.pool);
                 sink.earlier_shunted = self.lift_all_shunts();
+                if !self.cut_log.is_empty() {
+                    let past = start.from_ns..sink.window.end_ns().min(clock::realtime_ns());
+                    let gap = self.cut_log.gap_for(&start.filter, &past);
+                    sink.window.cut_in_kernel.lock().extend(gap);
+                }
                 if start.drop_duplicates {
                     sink.drop_duplicates(&self.pool);
                 }
@@ -400,13 +414,17 @@ impl ReceiveLoop {
                 self.surveys.insert(place, survey);
             }
             Command::Feed { id, feed, out } => {
+                self.lift_all_shunts();
                 self.feed_pressure.watch(feed.rings.clone());
                 self.feeds.push(FeedSink::new(id, feed, out, &mut self.pool));
+                self.decide_unwanted();
                 self.divide_pool();
             }
             Command::DirectFeed(direct) => {
+                self.lift_all_shunts();
                 self.feed_pressure.watch(direct.feed.rings.clone());
                 self.direct_feeds.push(*direct);
+                self.decide_unwanted();
             }
             Command::Detach { at_ns } => self.detached_ns = at_ns,
             Command::EndDiskHistory => self.end_disk_history(self.latest_clock_ns),
@@ -416,13 +434,16 @@ impl ReceiveLoop {
                 lookups,
                 out,
             } => {
-                let readable_ns = readable_from_ns(&self.history, self.latest_clock_ns, false);
+                self.lift_all_shunts();
+                let uncut_ns = self.cut_log.end_ns().min(clock::realtime_ns());
+                let readable_ns = readable_from_ns(&self.history, self.latest_clock_ns, false).max(uncut_ns);
                 let CompleteFrom { at, from_ns } = seek_complete(&mut self.history, from_ns.max(readable_ns));
                 let sample = LossSample {
                     at_ns: from_ns,
                     losses: self.samples.before(from_ns),
                 };
                 self.disk = Some(DiskSink::new(id, out, at, sample, lookups, &mut self.pool));
+                self.decide_unwanted();
             }
             Command::Archive(sink) => self.archive.insert(sink).open(&self.history, self.samples.copy()),
             Command::ArchiveOrder(order) => self.pass_to_archive(order),

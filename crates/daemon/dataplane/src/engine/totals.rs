@@ -58,8 +58,9 @@ impl QueueTotals {
     pub fn counters(&self) -> Counters {
         let losses = self.report().losses;
         Counters {
-            packets: self.packets.load(Ordering::Relaxed),
-            bytes: self.bytes.load(Ordering::Relaxed),
+            packets: self.packets.load(Ordering::Relaxed) + losses.cut.frames,
+            bytes: self.bytes.load(Ordering::Relaxed) + losses.cut.bytes,
+            cut_in_kernel: Some(losses.cut.frames).filter(|frames| *frames > 0),
             dropped_ring: losses.ring,
             shunted: losses.shunted,
             dropped_nic: losses.nic,
@@ -89,6 +90,10 @@ pub(crate) fn counters(all: &[impl AsRef<QueueTotals>]) -> Counters {
         packets: each.iter().map(|c| c.packets).sum(),
         bytes: each.iter().map(|c| c.bytes).sum(),
         dropped_ring: each.iter().map(|c| c.dropped_ring).sum(),
+        cut_in_kernel: each
+            .iter()
+            .filter_map(|c| c.cut_in_kernel)
+            .reduce(u64::saturating_add),
         shunted: each.iter().filter_map(|c| c.shunted).reduce(u64::saturating_add),
         dropped_nic: nics
             .iter()

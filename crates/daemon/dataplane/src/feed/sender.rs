@@ -42,7 +42,7 @@ impl ToSender {
 #[derive(Debug, Default)]
 pub(crate) struct Feed {
     name: String,
-    pub(super) selection: Selection,
+    pub selection: Selection,
     over: AtomicBool,
     packets: AtomicU64,
     bytes: AtomicU64,
@@ -118,6 +118,14 @@ impl Feed {
                 counter.fetch_add(count, Ordering::Relaxed);
             }
         }
+    }
+
+    /// Counts frames that the kernel has cut.
+    pub fn count_cut(&self, frames: u64) {
+        match self.selection.cut_encrypted {
+            true => self.encrypted.fetch_add(frames, Ordering::Relaxed),
+            false => self.cut_off.fetch_add(frames, Ordering::Relaxed),
+        };
     }
 
     fn count(&self, sender: usize, sent: SendReport) {

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use trawl_control::OmissionCause;
-use trawl_filter::{Filter, Flow, decode};
+use trawl_filter::{Conversation, Filter, decode};
 use trawl_history::archive::Gap;
 
 use crate::flow_tag::{FlowTag, TagMap};
@@ -28,8 +28,9 @@ struct CutFlow {
 
 impl CutFlow {
     fn has_head_of(&self, frame: &[u8]) -> bool {
+        let side = Conversation::of(frame).side();
         let is_alike = |head: &Vec<u8>| {
-            Flow::of(head) == Flow::of(frame) && decode::vlans(head).eq(decode::vlans(frame))
+            Conversation::of(head).side() == side && decode::vlans(head).eq(decode::vlans(frame))
         };
         self.heads.iter().any(is_alike)
     }

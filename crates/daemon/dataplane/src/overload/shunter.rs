@@ -2,7 +2,7 @@
 //!
 //! Every decision holds until the end of its second on the clock. The flow history has marked a fast flow as lacking frames
 //! for just that long, so it needs to know nothing of the shunt. Each second begins without a shunt, and has one only if
-//! the backlog returns.
+//! its reason returns.
 
 use trawl_filter::flow_table::{Allowance, TrackedFrame};
 
@@ -10,8 +10,9 @@ use super::Priority;
 use super::log::ShuntLog;
 use super::pressure::Pressure;
 use crate::flow_tag::{FlowTag, TagMap};
+use crate::kernel_cut::UnwantedBulk;
 use crate::ring::flow_history::whole_second;
-use crate::ring::shunt::{Fill, ShuntSlot};
+use crate::ring::shunt::{Fill, ShuntReason, ShuntSlot};
 
 /// How long a flow is fast before it can be shunted. An alert on its handshake arrives within this time, and spares it.
 pub(super) const GRACE_NS: u64 = 250_000_000;
@@ -37,6 +38,8 @@ pub(crate) struct Shunter {
     /// The flows that were named in this second.
     named: Vec<(FlowTag, ShuntSlot)>,
     fast: TagMap<FastFlow>,
+    pub unwanted: UnwantedBulk,
+    /// Of the shunts under overload.
     pub log: ShuntLog,
 }
 
@@ -57,25 +60,29 @@ impl Shunter {
         self.level = for_analyzer.max(for_ring);
     }
 
-    /// Takes each frame of the queue. Returns whether its flow should be shunted, unless something wants it.
+    /// Takes each frame of the queue. Returns why its flow should be shunted, unless something wants it.
     #[inline]
-    pub fn is_due(&mut self, tag: FlowTag, tracked: &TrackedFrame) -> bool {
+    pub fn is_due(&mut self, tag: FlowTag, tracked: &TrackedFrame) -> Option<ShuntReason> {
         match tracked.allowance {
             Allowance::Within => {
                 if tracked.offset == 0 {
                     // A new connection on the ports of a fast one gets its own grace.
                     self.fast.remove(&tag);
                 }
-                return false;
+                return None;
             }
             Allowance::FirstBeyond => self.note_fast(tag),
             Allowance::Beyond => {}
         }
-        Some(Priority::of(tracked.mark)) <= self.level
-            && self
-                .fast
-                .get(&tag)
-                .is_some_and(|flow| !flow.is_spared && self.now_ns >= flow.since_ns + GRACE_NS)
+        let reason = if self.unwanted.has(tracked.mark) {
+            ShuntReason::Unwanted
+        } else if Some(Priority::of(tracked.mark)) <= self.level {
+            ShuntReason::Overload
+        } else {
+            return None;
+        };
+        let flow = self.fast.get(&tag)?;
+        (!flow.is_spared && self.now_ns >= flow.since_ns + GRACE_NS).then_some(reason)
     }
 
     fn note_fast(&mut self, tag: FlowTag) {
@@ -99,10 +106,8 @@ impl Shunter {
         self.fast.entry(tag).and_modify(|flow| flow.is_spared = true);
     }
 
-    /// Notes that a frame with this stamp has named its flow. Returns whether the periods of the log have changed.
-    pub fn note_named(&mut self, tag: FlowTag, slot: ShuntSlot, stamp_ns: u64) -> bool {
+    pub fn note_named(&mut self, tag: FlowTag, slot: ShuntSlot) {
         self.named.push((tag, slot));
-        self.log.add(tag, stamp_ns..whole_second(stamp_ns).end)
     }
 
     /// Returns the slots of the named flows that `is_wanted` accepts, which the caller must lift.

@@ -8,7 +8,7 @@ use super::pressure::AnalyzerPressure;
 use super::shunter::GRACE_NS;
 use super::*;
 use crate::flow_tag::FlowTag;
-use crate::ring::shunt::Fill;
+use crate::ring::shunt::{Fill, ShuntReason};
 
 const SECOND: u64 = 1_000_000_000;
 const MARKS: [(bool, u32); 3] = [(true, 50_000), (false, 2 << 20), (false, 50_000)];
@@ -42,7 +42,9 @@ fn due(shunter: &mut Shunter, percents: &[u64], is_starved: bool, now_ns: u64) -
         };
         shunter.observe(fill, is_starved, now_ns);
     }
-    [0, 1, 2].map(|number| shunter.is_due(tag(number), &fast(number, Allowance::FirstBeyond, 100)))
+    [0, 1, 2].map(|number| {
+        shunter.is_due(tag(number), &fast(number, Allowance::FirstBeyond, 100)) == Some(ShuntReason::Overload)
+    })
 }
 
 fn with_old_flows() -> Shunter {
@@ -79,8 +81,8 @@ fn flow_is_spared_until_the_end_of_the_second() {
     let mut shunter = with_old_flows();
     due(&mut shunter, &[100, 100], false, SECOND);
     shunter.spare(tag(1));
-    assert!(!shunter.is_due(tag(1), &fast(1, Allowance::Beyond, 100)));
-    assert!(shunter.is_due(tag(0), &fast(0, Allowance::Beyond, 100)));
+    assert_eq!(shunter.is_due(tag(1), &fast(1, Allowance::Beyond, 100)), None);
+    assert!(shunter.is_due(tag(0), &fast(0, Allowance::Beyond, 100)).is_some());
     assert_eq!(due(&mut shunter, &[100], false, 2 * SECOND), [true; 3]);
 }
 
@@ -89,10 +91,10 @@ fn young_and_slow_flows_are_not_shunted() {
     let mut shunter = with_old_flows();
     assert_eq!(due(&mut shunter, &[100, 100], false, GRACE_NS - 1), [false; 3]);
     assert_eq!(due(&mut shunter, &[100], false, GRACE_NS), [true; 3]);
-    assert!(!shunter.is_due(tag(0), &fast(0, Allowance::Within, 200)));
+    assert_eq!(shunter.is_due(tag(0), &fast(0, Allowance::Within, 200)), None);
     let on_the_same_ports = [(Allowance::Within, 0), (Allowance::FirstBeyond, 200)];
     for (allowance, offset) in on_the_same_ports {
-        assert!(!shunter.is_due(tag(0), &fast(0, allowance, offset)));
+        assert_eq!(shunter.is_due(tag(0), &fast(0, allowance, offset)), None);
     }
 }
 

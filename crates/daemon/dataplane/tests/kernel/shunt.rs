@@ -9,11 +9,13 @@ use std::time::{Duration, Instant};
 
 use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
 use trawl_control::ChecksumAlgorithm;
+use trawl_dataplane::buffers::batch::BatchedPacket;
+use trawl_dataplane::feed::{Selected, Selection};
 use trawl_dataplane::ring::history::QueueHistory;
 use trawl_dataplane::ring::queue::{Frame, Losses, ReceivedTotals};
-use trawl_dataplane::ring::shunt::{Shunt, ShuntSlot};
+use trawl_dataplane::ring::shunt::{Shunt, ShuntReason, ShuntSlot};
 use trawl_dataplane::ring::{Ring, xdp};
-use trawl_dataplane::{CaptureSpec, Engine, History, MirrorInterface, clock};
+use trawl_dataplane::{CaptureSpec, Engine, FeedOutput, History, MirrorInterface, SendReport, clock};
 use trawl_filter::{Flow, decode};
 use trawl_fixtures::wait::TIMEOUT;
 use trawl_traffic::conversation::Side::{Client, Server};
@@ -65,12 +67,17 @@ impl Link {
     }
 
     fn name_at(&mut self, bytes: &[u8], stamp_ns: u64) -> Option<ShuntSlot> {
-        self.shunt().name(&Frame {
+        self.name_for(ShuntReason::Overload, bytes, stamp_ns)
+    }
+
+    fn name_for(&mut self, reason: ShuntReason, bytes: &[u8], stamp_ns: u64) -> Option<ShuntSlot> {
+        let frame = Frame {
             bytes,
             wire_length: bytes.len() as u32,
             stamp_ns,
             unfinished_checksum: false,
-        })
+        };
+        self.shunt().name(&frame, reason)
     }
 
     /// Sends a frame, which must be either received unchanged or counted as shunted.
@@ -171,6 +178,25 @@ fn kernel_drops_only_the_named_direction_of_a_flow() {
             }
             link.shunt().lift(slot);
             assert!(!link.drops(&next));
+        }
+    }
+}
+
+#[test]
+fn unwanted_frames_are_counted_with_their_bytes_and_are_no_loss() {
+    let (mut link, stamp_ns, mut sent) = (Link::new(), distant_ns(), ReceivedTotals::default());
+    for tags in 0..3 {
+        for version in [ip4, ip6] {
+            let mut flow = Connection::new(1);
+            let [named, next] =
+                [40, 700].map(|bytes| with_tags(&version(flow.send(Server, &vec![1; bytes])), tags));
+            let slot = link.name_for(ShuntReason::Unwanted, &named, stamp_ns).unwrap();
+            link.far.send(&next).unwrap();
+            (sent.frames, sent.bytes) = (sent.frames + 1, sent.bytes + next.len() as u64);
+            let losses = || link.opened.queues[0].losses().unwrap();
+            let losses = blocking::until("it is counted", losses, |losses| losses.cut == sent);
+            assert_eq!((losses.ring, losses.shunted), (Some(0), Some(0)));
+            link.shunt().lift(slot);
         }
     }
 }
@@ -355,4 +381,64 @@ fn overloaded_engine_with_several_queues_shunts_what_no_capture_wants() {
         (balance.seen + overflow, balance.lost_ring),
         (32 * wanted, Some(overflow))
     );
+}
+
+struct Counting;
+
+impl FeedOutput for Counting {
+    fn send(&mut self, packets: &[BatchedPacket<'_>]) -> SendReport {
+        SendReport {
+            packets: packets.len() as u64,
+            ..SendReport::default()
+        }
+    }
+}
+
+#[test]
+fn kernel_cuts_for_a_feed_until_another_wants_the_flow() {
+    let (_network, options) = (enter_network(), history(8 << 20));
+    let rings = xdp::open(&MirrorInterface(NEAR.parse().unwrap()), &options).unwrap();
+    let engine = Engine::start(rings, &History::new(&NEAR.parse().unwrap(), &options).unwrap()).unwrap();
+    let feed = |cut_off_bytes| {
+        let selection = Selection {
+            cut_off_bytes,
+            ..Selection::default()
+        };
+        let output = Box::new(Selected::new(&selection, 1500, Counting));
+        engine.feed("test0".into(), &selection, vec![output]).unwrap()
+    };
+    let (frame, far) = (ip4(Connection::new(1).datagram(Server, &[1; 1400])), far_sender());
+    let send = |count: u64| {
+        (0..count).for_each(|_| far.send(&frame).unwrap());
+        std::thread::sleep(Duration::from_millis(10));
+        count
+    };
+    let (cutting, began, mut sent) = (feed(Some(1000)), Instant::now(), 0);
+    while engine.counters().cut_in_kernel < Some(1000) {
+        assert!(began.elapsed() < TIMEOUT, "{:?}", engine.counters());
+        sent += send(50);
+    }
+    let uncut = feed(None);
+    let receives = || {
+        sent += send(1);
+        uncut.status().packets
+    };
+    blocking::until("the new feed receives", receives, |packets| *packets > 0);
+    let settled = |sent: u64| {
+        let counters = blocking::until("all is counted", || engine.counters(), |now| now.packets == sent);
+        assert_eq!(
+            (counters.bytes, counters.dropped_ring),
+            (sent * frame.len() as u64, Some(0))
+        );
+        assert_eq!(counters.dropped_nic, Some(0));
+        blocking::until_true("the feed counts the cut", || {
+            let status = cutting.status();
+            status.packets + status.cut_off.unwrap() == sent
+        });
+        counters.cut_in_kernel
+    };
+    let cut = settled(sent);
+    sent += (0..150).map(|_| send(50)).sum::<u64>();
+    assert_eq!(settled(sent), cut);
+    assert!(engine.shunted(&(0..u64::MAX)).is_empty());
 }

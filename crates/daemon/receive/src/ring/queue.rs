@@ -72,8 +72,10 @@ impl ReceivedTotals {
 pub struct Losses {
     /// Lost because the ring was full, no free buffer was left, or the receive queue has no ring. Includes `shunted`.
     pub ring: Option<u64>,
-    /// Dropped by the [`Shunt`]. `None` for a ring without one.
+    /// Dropped by the [`Shunt`] under overload. `None` for a ring without one.
     pub shunted: Option<u64>,
+    /// Dropped by the [`Shunt`] because nothing wanted them. They are no loss, and no part of `ring`.
+    pub cut: ReceivedTotals,
     /// Lost in the NIC or its driver.
     pub nic: Option<u64>,
     /// What `nic` comes from. One queue of each interface has it, unless the driver is not measured.

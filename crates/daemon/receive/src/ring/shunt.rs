@@ -16,10 +16,22 @@ pub struct Fill {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ShuntSlot(pub u32);
 
+/// Why a flow is dropped. The kernel has a count for each reason.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ShuntReason {
+    /// The sensor cannot keep up.
+    Overload,
+    /// No feed, capture or store wants its frames.
+    Unwanted,
+}
+
 /// The table of shunted flows of one queue. No call waits or enters the kernel.
 pub trait Shunt {
     /// The fill of the receive ring.
     fn fill(&mut self) -> Fill;
+
+    /// Whether flows may be named as [`ShuntReason::Unwanted`]. They may not if the driver would report them as lost.
+    fn may_cut(&self) -> bool;
 
     /// Whether [`Self::name`] would change anything. It does not if the frame's flow is named already, if another flow has
     /// its slot, or if the kernel would pass the frame.
@@ -28,7 +40,7 @@ pub trait Shunt {
     /// Makes the kernel drop the frames that have the tags, the addresses, the protocol and the ports of this one. Each
     /// direction is named by itself, and so are empty TCP segments. The shunt ends early with the first frame of either
     /// direction that opens or closes a connection and is newer than this one.
-    fn name(&mut self, frame: &Frame<'_>) -> Option<ShuntSlot>;
+    fn name(&mut self, frame: &Frame<'_>, reason: ShuntReason) -> Option<ShuntSlot>;
 
     /// Ends the shunt of the flow that has this slot.
     fn lift(&mut self, slot: ShuntSlot);

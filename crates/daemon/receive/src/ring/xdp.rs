@@ -38,6 +38,8 @@ struct Plan {
     link: Link,
     queues: u32,
     layout: UmemLayout,
+    /// See [`super::shunt::Shunt::may_cut`].
+    may_cut: bool,
     /// Descriptors of each receive ring of the NIC; 0 when the driver does not report them.
     nic_ring: u32,
 }
@@ -67,6 +69,7 @@ impl Plan {
             link,
             queues,
             layout,
+            may_cut: !crate::sys::nic_losses::counts_xdp_drops(&driver),
             nic_ring: tool.ring(&interface.0).map_or(0, |ring| ring.now),
         })
     }

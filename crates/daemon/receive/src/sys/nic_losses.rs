@@ -21,6 +21,7 @@ use trawl_control::NicLossKinds;
 use super::netlink::NetlinkError;
 use crate::cpu;
 pub(crate) use coverage::Coverage;
+pub(crate) use drivers::counts_xdp_drops;
 use reader::Reader;
 
 /// A loss shows in the counters of every driver within this time. Older readings count as not measured.

@@ -156,7 +156,9 @@ pub(super) fn of_omission(cause: OmissionCause) -> (Class, Shape, Scope) {
         O::InterfaceDown | O::InterfaceSilent => (C::LinkDown, S::Thinned, OneDirection),
         O::NoRoomForOtherFlows => (C::SizeLimitReached, S::LeftOut, OtherFlows),
         O::NoRoomForEventFlow | O::FlowLimit => (C::SizeLimitReached, S::LeftOut, EventFlow),
-        O::ReadTimedOut | O::OnlyFlowStarts | O::GaveWay => (C::HistoryTooShort, S::Thinned, AllFlows),
+        O::ReadTimedOut | O::OnlyFlowStarts | O::GaveWay | O::BulkCut => {
+            (C::HistoryTooShort, S::Thinned, AllFlows)
+        }
         O::OnlyOtherFlowStarts => (C::Expected, S::Thinned, OtherFlows),
         O::NotArchived => (C::PacketsLost, S::Unrecorded, EventFlow),
         O::SequenceGap => (C::PacketsLost, S::LeftOut, EventFlow),

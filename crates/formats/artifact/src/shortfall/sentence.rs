@@ -131,6 +131,7 @@ impl Totals {
             O::NotArchived => format!("the archive lacks the flow for {time}"),
             O::NotRecorded => format!("the sensor was stopped or did not store {time}"),
             O::Shunted => format!("the overloaded sensor dropped the bulk of fast flows for {time}"),
+            O::BulkCut => format!("the history did not keep bulk that no analyzer reads for {time}"),
             O::GaveWay => format!("{GAVE_WAY} for {time}"),
             O::Evicted => format!("{EVICTED} for {time}"),
             O::SequenceGap => format!("TCP data or an IP fragment is missing within {time}"),

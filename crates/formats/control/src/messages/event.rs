@@ -141,6 +141,8 @@ pub enum OmissionCause {
     GaveWay,
     /// The full archive has evicted this part of a context.
     Evicted,
+    /// The link was too busy for the history in memory, so the kernel dropped bulk that every feed cuts.
+    BulkCut,
     /// A cause of a later version.
     #[serde(other)]
     Unknown,

@@ -380,9 +380,12 @@ pub enum NicState {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Counters {
-    /// Frames that reached captured.
+    /// Frames that reached captured, and those of `cut_in_kernel`.
     pub packets: u64,
     pub bytes: u64,
+    /// Bulk that nothing wanted, and that the kernel has only counted. Absent while there was none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cut_in_kernel: Option<u64>,
     /// Lost before user space because the ring was full, had no free buffer, or was not open. Includes `shunted`.
     pub dropped_ring: Option<u64>,
     /// Bulk that the kernel has dropped so that the ring would not overflow. Absent where the kernel cannot do that.

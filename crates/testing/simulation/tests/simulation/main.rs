@@ -11,6 +11,7 @@ mod conversation;
 mod export;
 mod generate;
 mod intrusion;
+mod kernel_cut;
 mod listing;
 mod oracle;
 mod overload;

@@ -177,6 +177,8 @@ pub fn run(scenario: &Scenario) -> Report {
         }
         last_ns = ns;
         sensor.set_overloaded(scenario.has(&[Disturbance::Overload], ns..ns + 1));
+        let feeds = [Disturbance::CuttingFeed, Disturbance::UncutFeed];
+        sensor.set_feeds(feeds.map(|feed| scenario.has(&[feed], ns..ns + 1)));
         match step {
             Step::Frame(frame) => sensor.offer(
                 frame.queue,

@@ -105,6 +105,10 @@ pub enum Disturbance {
     RingFull,
     /// The rings stay nearly full, so the sensor shunts.
     Overload,
+    /// A feed runs that cuts every flow early, so the kernel may cut their bulk.
+    CuttingFeed,
+    /// A feed runs that wants every frame.
+    UncutFeed,
     Restart,
     /// Also tears what was written in the last seconds.
     PowerCut,

@@ -13,12 +13,16 @@ use std::time::Duration;
 use fastrand::Rng;
 use tempfile::TempDir;
 use trawl_control::{ArchiveEvent, CaptureMode, Receipt, TapIdentity};
+use trawl_dataplane::buffers::batch::BatchedPacket;
+use trawl_dataplane::feed::Selection;
 use trawl_dataplane::ring::flow_history::FlowHistory;
 use trawl_dataplane::ring::history::QueueHistory;
 use trawl_dataplane::ring::queue::{Frame, Losses, ReceivedTotals, Ring};
 use trawl_dataplane::ring::shunt::Shunt;
 use trawl_dataplane::ring::{Guard, OpenRings};
-use trawl_dataplane::{ArchiveTarget, Engine, History, Past, SteppedEngine, threads};
+use trawl_dataplane::{
+    ArchiveTarget, Engine, FeedHandle, FeedOutput, History, Past, SendReport, SteppedEngine, threads,
+};
 use trawl_history::archive::{Archive, ArchiveSettings, SteppedArchive, TapKey};
 use trawl_history::{Directory, DiskRing, DiskSpace, FlowStartLimits, RingOwner, Settings, Walk};
 
@@ -74,6 +78,7 @@ impl Ring for SimulatedRing {
         Ok(Losses {
             ring: Some(self.queue.lock().unwrap().lost + self.shunt.dropped()),
             shunted: Some(self.shunt.dropped()),
+            cut: self.shunt.cut(),
             ..Losses::default()
         })
     }
@@ -92,6 +97,14 @@ impl Ring for SimulatedRing {
 
     fn visibility_delay_ns(&self) -> u64 {
         0
+    }
+}
+
+struct Discard;
+
+impl FeedOutput for Discard {
+    fn send(&mut self, _: &[BatchedPacket<'_>]) -> SendReport {
+        SendReport::default()
     }
 }
 
@@ -136,6 +149,8 @@ pub struct Sensor {
     scheduler: Arc<Scheduler>,
     engine: Option<SteppedEngine>,
     queues: Vec<Arc<Mutex<Queue>>>,
+    /// One with a cut-off, and one without.
+    feeds: [Option<FeedHandle>; 2],
     pub target: ArchiveTarget,
     flow_history: Arc<FlowHistory>,
     pub rings_on_disk: Vec<Arc<DiskRing>>,
@@ -304,6 +319,7 @@ impl Sensor {
             scheduler,
             engine: Some(engine),
             queues,
+            feeds: [None, None],
             target,
             flow_history: history.flows,
             rings_on_disk: vec![],
@@ -378,6 +394,28 @@ impl Sensor {
     pub fn set_overloaded(&self, is_overloaded: bool) {
         for queue in &self.queues {
             queue.lock().unwrap().shunt.set_overloaded(is_overloaded);
+        }
+    }
+
+    /// Begins or ends the feed with a cut-off, and the one without.
+    pub fn set_feeds(&mut self, are_running: [bool; 2]) {
+        let Some(stepped) = &mut self.engine else { return };
+        for ((feed, is_running), cut_off_bytes) in
+            self.feeds.iter_mut().zip(are_running).zip([Some(1000), None])
+        {
+            if is_running != feed.is_some() {
+                let selection = Selection {
+                    cut_off_bytes,
+                    ..Selection::default()
+                };
+                let begin = || {
+                    stepped
+                        .engine
+                        .feed("test0".into(), &selection, vec![Box::new(Discard)])
+                };
+                *feed = is_running.then(|| begin().unwrap());
+                settle(stepped, &self.scheduler);
+            }
         }
     }
 

@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, Mutex};
 
-use trawl_dataplane::ring::queue::Frame;
-use trawl_dataplane::ring::shunt::{Fill, Shunt, ShuntSlot};
+use trawl_dataplane::ring::queue::{Frame, ReceivedTotals};
+use trawl_dataplane::ring::shunt::{Fill, Shunt, ShuntReason, ShuntSlot};
 
 use crate::scenario::SECOND;
 use crate::wire::{FIN, RST, SYN, TCP, UDP};
@@ -11,9 +11,10 @@ use crate::wire::{FIN, RST, SYN, TCP, UDP};
 #[derive(Debug, Default)]
 struct State {
     is_overloaded: bool,
-    /// The addresses, the ports and the protocol of each named direction, with the end of its shunt.
-    named: Vec<(Vec<u8>, u64)>,
+    /// The addresses, the ports and the protocol of each named direction, with the end of its shunt and its reason.
+    named: Vec<(Vec<u8>, u64, ShuntReason)>,
     dropped: u64,
+    cut: ReceivedTotals,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -35,16 +36,29 @@ impl SimulatedShunt {
         self.0.lock().unwrap().dropped
     }
 
-    fn has(&self, stamp_ns: u64, frame: &[u8]) -> bool {
+    pub fn cut(&self) -> ReceivedTotals {
+        self.0.lock().unwrap().cut
+    }
+
+    fn reason_for(&self, stamp_ns: u64, frame: &[u8]) -> Option<ShuntReason> {
         let state = self.0.lock().unwrap();
-        let mut in_force = state.named.iter().filter(|(_, until_ns)| stamp_ns < *until_ns);
-        in_force.any(|(named, _)| key(frame).as_ref() == Some(named))
+        let mut in_force = state.named.iter().filter(|(_, until_ns, _)| stamp_ns < *until_ns);
+        let own = in_force.find(|(named, ..)| key(frame).as_ref() == Some(named));
+        own.map(|(.., reason)| *reason)
     }
 
     pub fn drops(&self, stamp_ns: u64, frame: &[u8]) -> bool {
-        let is_dropped = self.has(stamp_ns, frame);
-        self.0.lock().unwrap().dropped += u64::from(is_dropped);
-        is_dropped
+        let reason = self.reason_for(stamp_ns, frame);
+        let mut state = self.0.lock().unwrap();
+        match reason {
+            Some(ShuntReason::Overload) => state.dropped += 1,
+            Some(ShuntReason::Unwanted) => {
+                state.cut.frames += 1;
+                state.cut.bytes += frame.len() as u64;
+            }
+            None => {}
+        }
+        reason.is_some()
     }
 }
 
@@ -56,13 +70,17 @@ impl Shunt for SimulatedShunt {
         }
     }
 
-    fn can_name(&self, frame: &Frame<'_>) -> bool {
-        key(frame.bytes).is_some() && !self.has(frame.stamp_ns, frame.bytes)
+    fn may_cut(&self) -> bool {
+        true
     }
 
-    fn name(&mut self, frame: &Frame<'_>) -> Option<ShuntSlot> {
+    fn can_name(&self, frame: &Frame<'_>) -> bool {
+        key(frame.bytes).is_some() && self.reason_for(frame.stamp_ns, frame.bytes).is_none()
+    }
+
+    fn name(&mut self, frame: &Frame<'_>, reason: ShuntReason) -> Option<ShuntSlot> {
         let named = &mut self.0.lock().unwrap().named;
-        named.push((key(frame.bytes)?, (frame.stamp_ns / SECOND + 1) * SECOND));
+        named.push((key(frame.bytes)?, (frame.stamp_ns / SECOND + 1) * SECOND, reason));
         Some(ShuntSlot(named.len() as u32 - 1))
     }
 

@@ -1,12 +1,17 @@
 //! Names flows to the kernel's shunt, and takes back those that an alert or a capture wants.
 
+use std::sync::atomic::Ordering;
+
 use trawl_filter::{Conversation, Flow};
 
 use super::ReceiveLoop;
 use crate::archive::messages::ToSink;
+use crate::feed::sender::Feed;
 use crate::flow_tag::FlowTag;
+use crate::kernel_cut::UnwantedBulk;
 use crate::ring::flow_history::whole_second;
-use crate::ring::queue::Frame;
+use crate::ring::queue::{Frame, Losses};
+use crate::ring::shunt::ShuntReason;
 
 impl ReceiveLoop {
     pub(super) fn observe_backlog(&mut self, now: u64) {
@@ -23,9 +28,9 @@ impl ReceiveLoop {
         };
         for (number, hash, tracked) in self.flows.batch() {
             let tag = FlowTag::of(hash);
-            if !self.shunter.is_due(tag, tracked) {
+            let Some(reason) = self.shunter.is_due(tag, tracked) else {
                 continue;
-            }
+            };
             self.flows.index.read(&mut self.history, number, |frame| {
                 if !self.shunter.is_current(frame.stamp_ns) || !shunt.can_name(frame) {
                     return;
@@ -38,18 +43,49 @@ impl ReceiveLoop {
                 if self.archive.as_ref().is_some_and(|sink| sink.follows(tag))
                     || may_carry_other_flows(frame)
                     || sets.any(|captures| captures.may_want_flow_of(frame))
+                    || (reason == ShuntReason::Unwanted && !self.cut_log.add(tag, frame))
                 {
-                    self.shunter.spare(tag);
-                } else if let Some(slot) = shunt.name(frame)
-                    && self.shunter.note_named(tag, slot, frame.stamp_ns)
-                {
+                    return self.shunter.spare(tag);
+                }
+                let Some(slot) = shunt.name(frame, reason) else {
+                    return;
+                };
+                self.shunter.note_named(tag, slot);
+                let period = frame.stamp_ns..whole_second(frame.stamp_ns).end;
+                if reason == ShuntReason::Overload && self.shunter.log.add(tag, period.clone()) {
                     self.totals.report().shunted = self.shunter.log.periods.all().to_vec();
                     if let Some(sink) = &self.archive {
-                        sink.report_shunt(frame.stamp_ns..whole_second(frame.stamp_ns).end);
+                        sink.report_shunt(period);
                     }
                 }
             });
         }
+    }
+
+    fn all_feeds(&self) -> impl Iterator<Item = &Feed> {
+        let direct = self.direct_feeds.iter().map(|direct| &*direct.feed);
+        self.feeds.iter().map(|sink| &*sink.feed).chain(direct)
+    }
+
+    /// Takes a new reading of the counters. The feeds count what the kernel has cut for them.
+    pub(super) fn count_cut(&mut self, before: Losses, losses: Losses, now: u64) {
+        let frames = losses.cut.frames.saturating_sub(before.cut.frames);
+        self.all_feeds().for_each(|feed| feed.count_cut(frames));
+        let history = self.history.state();
+        let bytes = self.totals.bytes.load(Ordering::Relaxed) + losses.cut.bytes;
+        self.load
+            .observe(now, bytes, history.budget_bytes / self.queue_count as u64);
+        self.cut_log.forget_before(history.complete_from_ns);
+        self.decide_unwanted();
+    }
+
+    /// Must be called when a feed or the history on disk has begun.
+    pub(super) fn decide_unwanted(&mut self) {
+        let may_cut = self.ring.shunt().is_some_and(|shunt| shunt.may_cut());
+        self.shunter.unwanted = match may_cut && self.load.is_busy && self.disk.is_none() {
+            true => UnwantedBulk::of(self.all_feeds().map(|feed| &feed.selection)),
+            false => UnwantedBulk::default(),
+        };
     }
 
     fn lift_shunts(&mut self, is_wanted: impl Fn(FlowTag) -> bool) {
@@ -60,7 +96,7 @@ impl ReceiveLoop {
 
     /// Lifts every shunt, so that each flow is judged anew. Returns the number of frames that were shunted so far.
     pub(super) fn lift_all_shunts(&mut self) -> u64 {
-        if !self.shunter.log.periods.all().is_empty() {
+        if !self.shunter.log.periods.all().is_empty() || !self.cut_log.is_empty() {
             self.lift_shunts(|_| true);
             self.sample(self.latest_clock_ns);
         }
@@ -79,7 +115,8 @@ impl ReceiveLoop {
         sink.handle(order);
         let mut shunted = Vec::new();
         for tag in wanted {
-            let gaps = self.shunter.log.gaps_of(tag);
+            let mut gaps = self.shunter.log.gaps_of(tag);
+            gaps.extend(self.cut_log.gap_of(tag));
             if !gaps.is_empty() {
                 sink.report_missed(vec![tag], gaps);
                 shunted.push(tag);

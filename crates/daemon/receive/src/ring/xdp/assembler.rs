@@ -160,10 +160,10 @@ impl Assembler {
         self.push(STORE | size as u8, address, from as u8, offset, 0);
     }
 
-    /// Adds 1 to a number of 64 bits. Overwrites `R1`.
-    pub fn increment(&mut self, address: Register, offset: i16) {
+    /// Adds to a number of 64 bits. Overwrites `R1`.
+    pub fn add_to(&mut self, address: Register, offset: i16, operand: impl Into<Operand>) {
         self.load(Size::U64, Register::R1, address, offset);
-        self.compute(Operation::Add, Register::R1, 1);
+        self.compute(Operation::Add, Register::R1, operand);
         self.store(Size::U64, address, offset, Register::R1);
     }
 

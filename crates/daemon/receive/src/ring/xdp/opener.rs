@@ -158,7 +158,11 @@ impl<'a> Opener<'a> {
         let mut queues: Vec<_> = (0..)
             .zip(bound)
             .map(|(queue, socket)| {
-                let shunt = table.clone().map(|table| QueueShunt { table, queue });
+                let shunt = table.clone().map(|table| QueueShunt {
+                    table,
+                    queue,
+                    may_cut: self.plan.may_cut,
+                });
                 XdpQueue::new(
                     queue,
                     socket,

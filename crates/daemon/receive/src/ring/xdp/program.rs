@@ -21,9 +21,10 @@ use super::assembler::Register::{self, R0, R1, R2, R3, R6, R7, R8, R9};
 use super::assembler::Size::{U32, U64};
 use super::assembler::Test::{Equal, NotEqual};
 use super::assembler::{Assembler, Helper, Insn};
-use super::shunt_code;
+use super::shunt_code::{self, Exits};
 use super::shunt_key::VLAN_TYPES;
 use super::shunt_table::ShuntTable;
+use crate::ring::queue::ReceivedTotals;
 
 /// Bytes that the program inserts before the frame: the stamp, then the [`magic`].
 pub(super) const STAMP_BYTES: usize = 16;
@@ -85,10 +86,19 @@ fn program(sockets: i32, counts: i32, shunt: Option<&ShuntTable>) -> Vec<Insn> {
     code.call(Helper::KtimeGetNs);
     code.set(NOW, R0);
     if let Some(table) = shunt {
-        let [shunted, kept] = code.labels();
-        shunt_code::add(&mut code, table, shunted, kept);
-        code.place(shunted);
+        let [overload, unwanted, kept] = code.labels();
+        let exits = Exits {
+            overload,
+            unwanted,
+            pass: kept,
+        };
+        shunt_code::add(&mut code, table, exits);
+        code.place(overload);
         count(&mut code, SHUNTED);
+        code.exit_with(XDP_DROP);
+        code.place(unwanted);
+        count(&mut code, CUT);
+        code.add_to(COUNTS, (8 * CUT_BYTES) as i16, shunt_code::FRAME_BYTES);
         code.exit_with(XDP_DROP);
         code.place(kept);
     }
@@ -99,7 +109,7 @@ fn program(sockets: i32, counts: i32, shunt: Option<&ShuntTable>) -> Vec<Insn> {
 }
 
 fn count(code: &mut Assembler, field: usize) {
-    code.increment(COUNTS, (8 * field) as i16);
+    code.add_to(COUNTS, (8 * field) as i16, 1);
 }
 
 fn stamp_and_redirect(code: &mut Assembler, sockets: i32) {
@@ -142,6 +152,7 @@ pub(super) struct FrameCounts {
     /// Frames that no socket took.
     pub missed: u64,
     pub shunted: u64,
+    pub cut: ReceivedTotals,
 }
 
 // Fields of a value in the map of counts, each a u64.
@@ -149,7 +160,9 @@ const FRAMES: usize = 0;
 const TAGGED: usize = 1;
 const MISSED: usize = 2;
 const SHUNTED: usize = 3;
-const FIELDS: usize = 4;
+const CUT: usize = 4;
+const CUT_BYTES: usize = 5;
+const FIELDS: usize = 6;
 
 /// The counts of all receive queues since the program was loaded.
 #[derive(Debug)]
@@ -179,6 +192,10 @@ impl FrameCounters {
             tagged: sum(TAGGED),
             missed: sum(MISSED),
             shunted: sum(SHUNTED),
+            cut: ReceivedTotals {
+                frames: sum(CUT),
+                bytes: sum(CUT_BYTES),
+            },
         })
     }
 }

@@ -20,7 +20,7 @@ use crate::ring::flow_history::whole_second;
 use crate::ring::history::QueueHistory;
 use crate::ring::prefetch::PREFETCH_DISTANCE;
 use crate::ring::queue::{Frame, Losses, ReceivedTotals, Ring};
-use crate::ring::shunt::{Fill, Shunt, ShuntSlot};
+use crate::ring::shunt::{Fill, Shunt, ShuntReason, ShuntSlot};
 use crate::sys::nic_losses::NicLosses;
 
 const VISIBILITY_DELAY_NS: u64 = 10_000_000;
@@ -175,14 +175,18 @@ impl Shunt for XdpQueue {
         }
     }
 
+    fn may_cut(&self) -> bool {
+        self.shunt.as_ref().is_some_and(|shunt| shunt.may_cut)
+    }
+
     fn can_name(&self, frame: &Frame<'_>) -> bool {
         self.shunt_for(frame)
             .is_some_and(|(shunt, stamp_ns, second)| shunt.vacancy(frame.bytes, stamp_ns, &second).is_some())
     }
 
-    fn name(&mut self, frame: &Frame<'_>) -> Option<ShuntSlot> {
+    fn name(&mut self, frame: &Frame<'_>, reason: ShuntReason) -> Option<ShuntSlot> {
         let (shunt, stamp_ns, second) = self.shunt_for(frame)?;
-        shunt.name(frame.bytes, stamp_ns, &second)
+        shunt.name(frame.bytes, stamp_ns, &second, reason)
     }
 
     fn lift(&mut self, slot: ShuntSlot) {
@@ -233,6 +237,7 @@ impl Ring for XdpQueue {
         Ok(Losses {
             ring: Some(s.rx_dropped() + s.rx_ring_full() + self.missed(counts) + counts.shunted),
             shunted: self.shunt.as_ref().map(|_| counts.shunted),
+            cut: counts.cut,
             offered: Some(counts.frames),
             tagged: Some(counts.tagged),
             ..Losses::of_nic(self.nic_losses.as_mut().map(NicLosses::read))

@@ -24,9 +24,20 @@ const KIND: Register = R3;
 const SAVED_KIND: i16 = -16;
 const SAVED_FROM_NS: i16 = -24;
 
-/// Adds instructions that jump to `shunted` or to `pass`. They overwrite `R0` to `R5`, and `R7`.
-pub(super) fn add(code: &mut Assembler, table: &ShuntTable, shunted: Label, pass: Label) {
-    let [untagged, ip6] = code.labels();
+/// The length of the frame, at [`Exits::unwanted`].
+pub(super) const FRAME_BYTES: Register = R2;
+
+/// Where the instructions end.
+#[derive(Clone, Copy)]
+pub(super) struct Exits {
+    pub overload: Label,
+    pub unwanted: Label,
+    pub pass: Label,
+}
+
+/// Adds instructions that jump to one of the exits. They overwrite `R0` to `R5`, and `R7`.
+pub(super) fn add(code: &mut Assembler, table: &ShuntTable, exits: Exits) {
+    let ([untagged, ip6], pass) = (code.labels(), exits.pass);
     code.load(U32, R1, CONTEXT, context::RX_QUEUE_INDEX);
     code.jump_if(R1, AtLeast, table.headers.cast_signed(), pass);
     // The header stays in R0 until the frame is parsed.
@@ -55,16 +66,16 @@ pub(super) fn add(code: &mut Assembler, table: &ShuntTable, shunted: Label, pass
     code.jump_if(R4, NotEqual, i32::from(key::IP4_WITHOUT_OPTIONS), pass);
     code.load_big_endian(R1, FRAME, 20);
     code.jump_if(R1, AnyBit, i32::from(key::IP4_FRAGMENT_BITS), pass);
-    add_for_version(code, table, IpLayout::IP4, shunted, pass);
+    add_for_version(code, table, IpLayout::IP4, exits);
     code.place(ip6);
     code.compute(ShiftRight, R4, 4);
     code.jump_if(R4, NotEqual, 6, pass);
     code.compute(Or, KIND, i32::from(kind::IS_IP6));
-    add_for_version(code, table, IpLayout::IP6, shunted, pass);
+    add_for_version(code, table, IpLayout::IP6, exits);
 }
 
-fn add_for_version(code: &mut Assembler, table: &ShuntTable, layout: IpLayout, shunted: Label, pass: Label) {
-    let [needs_bucket, boundary] = code.labels();
+fn add_for_version(code: &mut Assembler, table: &ShuntTable, layout: IpLayout, exits: Exits) {
+    let ([needs_bucket, boundary], pass) = (code.labels(), exits.pass);
     read_transport(code, layout, pass);
     // A boundary is always noted, because the daemon names flows by frames that have waited in the ring.
     code.jump_if(KIND, AnyBit, i32::from(kind::IS_BOUNDARY), needs_bucket);
@@ -76,7 +87,12 @@ fn add_for_version(code: &mut Assembler, table: &ShuntTable, layout: IpLayout, s
     find_bucket(code, table, layout, pass);
     code.jump_if(KIND, AnyBit, i32::from(kind::IS_BOUNDARY), boundary);
     compare_slot(code, layout, pass);
-    code.jump(shunted);
+    code.load(U16, R1, R0, slot_field(offset_of!(Slot, is_unwanted)));
+    code.jump_if(R1, Equal, 0, exits.overload);
+    code.load(U16, R1, R0, slot_field(offset_of!(Slot, uncounted_bytes)));
+    code.load_big_endian(FRAME_BYTES, FRAME, layout.length_at as i16);
+    code.compute(Add, FRAME_BYTES, R1);
+    code.jump(exits.unwanted);
     code.place(boundary);
     code.store(U64, R0, offset_of!(Bucket, boundary_ns) as i16, NOW);
     code.jump(pass);
@@ -142,24 +158,28 @@ fn find_bucket(code: &mut Assembler, table: &ShuntTable, layout: IpLayout, pass:
     code.load(U64, KIND, R10, SAVED_KIND);
 }
 
-/// Jumps to `pass` unless the frame's slot in the bucket at `R0` is in force and has its key.
+fn slot_field(offset: usize) -> i16 {
+    (offset_of!(Bucket, slots) + offset) as i16
+}
+
+/// Jumps to `pass` unless the frame's slot in the bucket at `R0` is in force and has its key. Otherwise a [`slot_field`] of
+/// `R0` is of that slot.
 fn compare_slot(code: &mut Assembler, layout: IpLayout, pass: Label) {
     let [has_slot] = code.labels();
-    let field = |offset: usize| (offset_of!(Bucket, slots) + offset) as i16;
     code.load(U64, R2, R0, offset_of!(Bucket, boundary_ns) as i16);
     code.set(R1, KIND);
     code.compute(And, R1, i32::from(kind::IS_SECOND));
     code.jump_if(R1, Equal, 0, has_slot);
     code.compute(Add, R0, (size_of::<Slot>() as u32).cast_signed());
     code.place(has_slot);
-    code.load(U64, R1, R0, field(offset_of!(Slot, named_ns)));
+    code.load(U64, R1, R0, slot_field(offset_of!(Slot, named_ns)));
     code.jump_if(R2, AtLeast, R1, pass);
     code.load(U64, R2, R10, SAVED_FROM_NS);
     code.jump_if(R2, Greater, R1, pass);
-    code.load(U64, R1, R0, field(offset_of!(Slot, kind)));
+    code.load(U64, R1, R0, slot_field(offset_of!(Slot, kind)));
     code.jump_if(R1, NotEqual, KIND, pass);
     for word in 0..=layout.address_words() {
-        code.load(U32, R1, R0, field(offset_of!(Slot, words) + 4 * word));
+        code.load(U32, R1, R0, slot_field(offset_of!(Slot, words) + 4 * word));
         code.load(U32, R2, FRAME, (layout.addresses_at + 4 * word) as i16);
         code.jump_if(R1, NotEqual, R2, pass);
     }

@@ -77,17 +77,19 @@ pub(super) struct ShuntKey {
     pub words: [u32; KEY_WORDS],
     /// The same for both directions.
     pub hash: u64,
+    /// The bytes before those that the IP header counts. The program may not subtract pointers to get a frame's length.
+    pub uncounted_bytes: u16,
 }
 
 impl ShuntKey {
     /// `None` for a frame that the kernel always passes. `multiplier` is the odd secret of the hash.
     pub fn of(mut frame: &[u8], multiplier: u64) -> Option<Self> {
         let short = |frame: &[u8], at: usize| Some(u16::from_be_bytes(*frame.get(at..)?.first_chunk()?));
-        let mut tags = 0;
+        let (mut tags, mut tag_bytes) = (0, 0);
         for _ in 0..MAX_TAGS {
             if VLAN_TYPES.contains(&short(frame, 12)?) {
                 tags = tags << 16 | u64::from(short(frame, 14)?);
-                frame = &frame[4..];
+                (frame, tag_bytes) = (&frame[4..], tag_bytes + 4);
             }
         }
         let layout = match (short(frame, 12)?, *frame.get(14)?) {
@@ -125,6 +127,7 @@ impl ShuntKey {
                 | u64::from(protocol),
             words,
             hash: mix(source.wrapping_add(destination), tags & u64::from(VLAN_IDS)),
+            uncounted_bytes: tag_bytes + layout.transport_at as u16 - layout.counted_header_bytes,
         })
     }
 

@@ -10,14 +10,14 @@ use std::os::fd::OwnedFd;
 use std::ptr::NonNull;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{Relaxed, Release};
-use std::sync::atomic::{AtomicU32, AtomicU64};
+use std::sync::atomic::{AtomicU16, AtomicU32, AtomicU64};
 
 use libxdp_sys as libbpf;
 use rustix::mm::{MapFlags, ProtFlags};
 
 use super::program::create_map;
 use super::shunt_key::{KEY_WORDS, ShuntKey};
-use crate::ring::shunt::ShuntSlot;
+use crate::ring::shunt::{ShuntReason, ShuntSlot};
 
 /// The buckets of an interface, which take 1 MiB, and the least that each queue gets.
 const BUCKETS: u32 = 8192;
@@ -41,6 +41,10 @@ pub(super) struct Slot {
     pub named_ns: AtomicU64,
     pub kind: AtomicU64,
     pub words: [AtomicU32; KEY_WORDS],
+    /// 1 for [`ShuntReason::Unwanted`].
+    pub is_unwanted: AtomicU16,
+    /// See [`ShuntKey::uncounted_bytes`].
+    pub uncounted_bytes: AtomicU16,
 }
 
 #[derive(Debug)]
@@ -120,6 +124,7 @@ impl Drop for ShuntTable {
 pub(super) struct QueueShunt {
     pub table: Arc<ShuntTable>,
     pub queue: u32,
+    pub may_cut: bool,
 }
 
 impl QueueShunt {
@@ -150,7 +155,13 @@ impl QueueShunt {
         (is_vacant && boundary_ns < stamp_ns).then_some((key, place))
     }
 
-    pub fn name(&self, frame: &[u8], stamp_ns: u64, second: &Range<u64>) -> Option<ShuntSlot> {
+    pub fn name(
+        &self,
+        frame: &[u8],
+        stamp_ns: u64,
+        second: &Range<u64>,
+        reason: ShuntReason,
+    ) -> Option<ShuntSlot> {
         let (key, place) = self.vacancy(frame, stamp_ns, second)?;
         let (header, slot) = (self.header(), self.slot(place));
         if header.until_ns.load(Relaxed) != second.end {
@@ -158,6 +169,9 @@ impl QueueShunt {
             header.until_ns.store(second.end, Release);
         }
         slot.kind.store(key.kind, Relaxed);
+        slot.is_unwanted
+            .store((reason == ShuntReason::Unwanted).into(), Relaxed);
+        slot.uncounted_bytes.store(key.uncounted_bytes, Relaxed);
         for (word, value) in slot.words.iter().zip(key.words) {
             word.store(value, Relaxed);
         }

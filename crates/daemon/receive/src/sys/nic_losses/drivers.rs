@@ -55,6 +55,8 @@ pub(super) struct Row {
     pub oversize: &'static [Counter],
     pub oversize_count: Oversize,
     pub crc: &'static [Counter],
+    /// Whether its losses may include the frames that an XDP program drops.
+    pub counts_xdp_drops: bool,
     /// The longest time until a loss shows in the counters. Zero when reading them refreshes them.
     pub refresh: Duration,
     /// How often a thread reads them. `None` for software devices, which the receive thread reads itself.
@@ -107,6 +109,7 @@ const HARDWARE: Row = Row {
     oversize: &[],
     oversize_count: Oversize::Separate,
     crc: &[],
+    counts_xdp_drops: false,
     refresh: Duration::ZERO,
     poll: Some(ms(200)),
 };
@@ -227,6 +230,7 @@ pub(super) const ROWS: &[Row] = &[
     // The device reports its drops every second. Newer drivers add those of XDP_DROP, so shunted frames count twice.
     Row {
         driver: "ena",
+        counts_xdp_drops: true,
         mixed: &[link(Dropped)],
         refresh: ms(1500),
         ..HARDWARE
@@ -287,6 +291,10 @@ pub(super) fn rows_of(driver: &str, is_mirror: bool) -> impl Iterator<Item = &'s
     let driver = if is_known(driver) { driver } else { ANY_DRIVER };
     ROWS.iter()
         .filter(move |row| row.driver == driver && (is_mirror || !row.is_for_mirrors_only))
+}
+
+pub(crate) fn counts_xdp_drops(driver: &str) -> bool {
+    rows_of(driver, true).any(|row| row.counts_xdp_drops)
 }
 
 pub(super) fn is_known(driver: &str) -> bool {

@@ -377,3 +377,9 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn only_a_driver_that_counts_xdp_drops_as_losses_forbids_the_cut() {
+    let drivers = ["ena", "ice", "veth", "unknown"];
+    assert_eq!(drivers.map(counts_xdp_drops), [true, false, false, false]);
+}
