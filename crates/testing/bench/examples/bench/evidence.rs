@@ -1,5 +1,6 @@
 //! Whether the packets of every alert are stored on a busy link, by Trawl and by Suricata's own packet log.
 
+mod ballast;
 mod comparison;
 mod contender;
 mod cost;
@@ -99,8 +100,8 @@ fn print_goals(goals: &[(impl std::fmt::Display, bool)]) {
 }
 
 pub fn run(arguments: &Arguments, conditions: &Conditions) -> Outcome<()> {
-    if arguments.seconds < 1.0 || arguments.rate.is_some_and(|rate| rate < 1000) {
-        return Err("evidence needs at least --seconds 1 and --rate 1000".into());
+    if arguments.rounds == 0 || arguments.seconds < 1.0 || arguments.rate.is_some_and(|rate| rate < 1000) {
+        return Err("evidence needs at least --rounds 1, --seconds 1 and --rate 1000".into());
     }
     let (mut results, mut failed) = (Results::default(), vec![]);
     for &part in &arguments.evidence.evidence_parts {

@@ -179,7 +179,7 @@ impl BenchNetwork {
         // veth hands frames with segmentation offload to the sender's core instead, unless captured has them by AF_XDP.
         self.namespace.shell(&format!("ethtool -K {} tso off", self.far));
         let threads = self.napi_threads()?;
-        let (policy, priority) = if first { ("--fifo", "1") } else { ("--other", "0") };
+        let (policy, priority) = if first { ("--fifo", "2") } else { ("--other", "0") };
         for thread in &threads {
             pin(*thread)?;
             let number = thread.as_raw_nonzero().to_string();

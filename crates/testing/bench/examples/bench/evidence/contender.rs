@@ -9,6 +9,7 @@ use serde::Serialize;
 use serde_json::Value;
 use trawl_control::AttachmentStatus;
 
+use super::ballast::Ballast;
 use super::files::{archive_overhead, disk_bytes};
 use super::incidents::{Incident, number_of_server};
 use super::schedule::Schedule;
@@ -57,6 +58,8 @@ pub struct Run {
     pub lost_in_ring: Option<u64>,
     /// Those of them that the kernel dropped as bulk. `None` without a shunt.
     pub shunted: Option<u64>,
+    /// Bulk that nothing wanted, and that the kernel has only counted.
+    pub cut_in_kernel: Option<u64>,
     /// Frames that were neither cut nor reached Suricata, including those of the warm-up.
     pub not_analyzed: u64,
     /// The CPU time that the daemon has spent in its cipher, including the warm-up. `None` for pcap-log and earlier builds.
@@ -100,7 +103,9 @@ impl Contender {
         warm_free_memory();
         sensor.setup.sender.plant(schedule.clone().planted());
         let restart_at = schedule.restart_at.filter(|_| self == Self::Trawl);
+        let ballast = schedule.core_share.map(Ballast::start).transpose()?;
         let (mut round, mut gap) = (sensor.send(restart_at.unwrap_or(frames), rate)?, 0..0);
+        drop(ballast);
         let mut cut = 0;
         if let Some(position) = restart_at {
             cut = cut_frames(&sensor.setup.status()?);
@@ -133,6 +138,7 @@ impl Contender {
             cipher_ns: status
                 .as_ref()
                 .and_then(|status| status.archive.as_ref()?.cipher_cpu_ns),
+            cut_in_kernel: status.as_ref().and_then(|status| status.counters.cut_in_kernel),
             shunted: status.and_then(|status| status.counters.shunted),
             peak_bytes: sensor.setup.daemon_id().map(peak_bytes).transpose()?,
             not_analyzed: sensor

@@ -4,19 +4,25 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
-use super::contender::Contender::{self, Before, Package, PcapLogAlerts, PcapLogBypass, Trawl, Uncut};
+use super::contender::Contender::{self, Before, PcapLogAlerts, PcapLogBypass, Trawl};
 use super::contender::Run;
 use super::print_goals;
 use super::schedule::Schedule;
 use crate::link::{Round, print_header};
 use crate::{Arguments, Outcome};
 
-/// Alerts per second, the contender that Trawl is then compared with, and the most that it may take of that one's CPU time.
-const GOALS: [(u32, Contender, f64); 2] = [(50, Before, 1.0), (2, PcapLogAlerts, 0.95)];
+const ALERTS_PER_SECOND: [u32; 2] = [50, 2];
+/// Alerts per second, a peer, and the least speed that Trawl should have beside it.
+const GOALS: [(u32, Contender, f64); 4] = [
+    (50, PcapLogAlerts, 1.15),
+    (2, PcapLogAlerts, 1.4),
+    (50, PcapLogBypass, 1.0),
+    (2, PcapLogBypass, 1.25),
+];
+/// The most that the daemon may take of the CPU time of the earlier one.
+const MAX_DAEMON_SHARE: f64 = 0.5;
 /// The most that encryption may add to the CPU time of a sensor.
 const MAX_CIPHER_SHARE: f64 = 0.03;
-/// The runs of Trawl and of the goal's contender. The others get two.
-const PASSES: usize = 4;
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -42,10 +48,10 @@ impl Row {
         Some(cipher_ns / (each.sum::<f64>() - cipher_ns))
     }
 
-    /// The median of the passes that both have run in.
-    fn share_of(&self, other: &Self) -> f64 {
+    /// The median of the rounds.
+    fn share_of(&self, other: &Self, figure: fn(&Round) -> f64) -> f64 {
         let pairs = self.runs.iter().zip(&other.runs);
-        let mut shares = Vec::from_iter(pairs.map(|(own, other)| own.round.ns() / other.round.ns()));
+        let mut shares = Vec::from_iter(pairs.map(|(own, other)| figure(&own.round) / figure(&other.round)));
         shares.sort_by(f64::total_cmp);
         shares[(shares.len() - 1) / 2].midpoint(shares[shares.len() / 2])
     }
@@ -53,10 +59,10 @@ impl Row {
 
 pub fn run(rate: u64, arguments: &Arguments) -> Outcome<Vec<Row>> {
     let mut peers = Vec::from_iter(arguments.before.as_ref().map(|_| Before));
-    peers.extend([PcapLogAlerts, PcapLogBypass, Uncut, Package]);
+    peers.extend([PcapLogAlerts, PcapLogBypass]);
     let alerts = arguments.evidence.alerts;
     let mut all = vec![];
-    for alerts_per_second in alerts.map_or(GOALS.map(|(alerts, ..)| alerts).into(), |only| vec![only]) {
+    for alerts_per_second in alerts.map_or(ALERTS_PER_SECOND.into(), |only| vec![only]) {
         let schedule = Arc::new(Schedule::of_load(alerts_per_second, rate, arguments));
         let mut rows = Vec::from_iter(
             arguments
@@ -70,12 +76,8 @@ pub fn run(rate: u64, arguments: &Arguments) -> Outcome<Vec<Row>> {
                     runs: vec![],
                 }),
         );
-        let goal = GOALS.iter().find(|(alerts, ..)| *alerts == alerts_per_second);
-        let has_goal =
-            |row: &Row| row.contender == Trawl || goal.is_some_and(|(_, peer, _)| *peer == row.contender);
-        rows.sort_by_key(|row| !has_goal(row));
-        for pass in 0..PASSES {
-            let mut due = Vec::from_iter(rows.iter_mut().filter(|row| pass < 2 || has_goal(row)));
+        for pass in 0..arguments.rounds {
+            let mut due = Vec::from_iter(&mut rows);
             // There and back, so that a steady drift of the core's speed cancels out.
             if pass % 2 == 1 {
                 due.reverse();
@@ -87,22 +89,29 @@ pub fn run(rate: u64, arguments: &Arguments) -> Outcome<Vec<Row>> {
         print(&rows);
         all.extend(rows);
     }
-    let goals = GOALS.into_iter().filter_map(|(alerts, peer, most)| {
-        let row = |contender| {
-            all.iter()
-                .find(|row| (row.alerts_per_second, row.contender) == (alerts, contender))
-        };
-        let (ratio, name) = (row(Trawl)?.share_of(row(peer)?), peer.name());
-        let goal =
-            format!("with {alerts} alerts a second, at most {most} of the CPU time of {name}: {ratio:.2}");
-        Some((goal, ratio <= most))
+    let row = |alerts, contender| {
+        let mut rows = all.iter();
+        rows.find(|row| (row.alerts_per_second, row.contender) == (alerts, contender))
+    };
+    let goals = GOALS.into_iter().filter_map(|(alerts, peer, least)| {
+        let (speed, name) = (
+            row(alerts, peer)?.share_of(row(alerts, Trawl)?, Round::ns),
+            peer.name(),
+        );
+        let goal = format!("with {alerts} alerts a second, {least} times the speed of {name}: {speed:.2}");
+        Some((goal, speed >= least))
+    });
+    let of_daemon = ALERTS_PER_SECOND.into_iter().filter_map(|alerts| {
+        let share = row(alerts, Trawl)?.share_of(row(alerts, Before)?, |round| round.daemon);
+        let goal = format!("with {alerts} alerts a second, at most {MAX_DAEMON_SHARE} of the earlier daemon's CPU time: {share:.2}");
+        Some((goal, share <= MAX_DAEMON_SHARE))
     });
     let of_cipher = all.iter().filter(|row| row.contender == Trawl).filter_map(|row| {
         let (alerts, share) = (row.alerts_per_second, row.cipher_share()?);
         let goal = format!("with {alerts} alerts a second, encryption adds at most {MAX_CIPHER_SHARE} to the CPU time: {share:.4}");
         Some((goal, share <= MAX_CIPHER_SHARE))
     });
-    print_goals(&Vec::from_iter(goals.chain(of_cipher)));
+    print_goals(&Vec::from_iter(goals.chain(of_daemon).chain(of_cipher)));
     Ok(all)
 }
 
@@ -118,7 +127,7 @@ fn print(rows: &[Row]) {
         "other programs",
         "receive threads",
         "write-back",
-        "Trawl's share of it",
+        "Trawl's speed beside it",
     ]);
     for row in rows {
         let each = Vec::from_iter(row.runs.iter().map(|run| format!("{:.0}", run.round.ns())));
@@ -134,7 +143,7 @@ fn print(rows: &[Row]) {
             row.mean(|round| round.programs),
             row.mean(|round| round.receiving),
             row.mean(|round| round.write_back),
-            rows[0].share_of(row),
+            row.share_of(&rows[0], Round::ns),
         );
     }
 }

@@ -1,28 +1,32 @@
-//! The alerts that each contender raises and stores on a ladder of rates, beginning with the highest lossless one.
+//! The highest rate at which each contender raises and stores nearly all alerts.
 
 use std::sync::Arc;
 
 use serde::Serialize;
 
-use super::contender::Contender::{self, Before, PcapLogAlerts, PcapLogBypass, Trawl};
+use super::contender::Contender::{self, PcapLogAlerts, PcapLogBypass, Trawl};
 use super::contender::Run;
 use super::incidents::Kind;
 use super::schedule::Schedule;
 use super::{exports, print_goals};
-use crate::link::print_header;
+use crate::link::{Setup, at_rate, print_header};
 use crate::{Arguments, Outcome};
 
+/// On a whole core.
 const ALERTS_PER_SECOND: u32 = 50;
-/// Multiples of the lossless rate, in percent.
-const STEPS: [u64; 4] = [100, 150, 200, 250];
-/// The search for that rate changes it by this factor, in at most so many runs.
-const SEARCH_FACTOR: f64 = 1.1;
-const SEARCH_RUNS: usize = 8;
+/// A peer, and the least multiple of its rate that Trawl should carry.
+const GOALS: [(Contender, f64); 2] = [(PcapLogAlerts, 2.0), (PcapLogBypass, 1.5)];
+/// The sender must be able to send this multiple of the rate at which the first peer fills its share of the core.
+const SENDER_RESERVE: f64 = 4.0;
+/// The search changes the rate by this factor until one has passed and one has failed, and then bisects until they are close.
+const SEARCH_FACTOR: f64 = 1.4;
+const PRECISION: f64 = 1.1;
+const MAX_RUNS: usize = 8;
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Row {
-    percent: u64,
+    rate: u64,
     contender: Contender,
     run: Run,
     planted: usize,
@@ -37,60 +41,72 @@ pub struct Row {
 }
 
 pub fn run(safe_rate: u64, arguments: &Arguments) -> Outcome<Vec<Row>> {
-    let base = arguments.before.as_ref().map_or(Trawl, |_| Before);
-    let lossless = lossless_rate(base, safe_rate, arguments)?;
-    let mut peers = vec![PcapLogAlerts, PcapLogBypass];
-    peers.extend(arguments.before.as_ref().map(|_| Before));
+    let alerts = arguments.evidence.alerts.unwrap_or(ALERTS_PER_SECOND);
+    let probe = Arc::new(Schedule::of_load(alerts, safe_rate, arguments));
+    let full_rate = safe_rate as f64 / PcapLogAlerts.run(&probe, arguments)?.0.round.cores;
+    let core_share = (sender_rate(arguments)? / (SENDER_RESERVE * full_rate)).min(1.0);
+    // Everything happens as on a whole core, only more slowly.
+    let schedule = |rate: u64| {
+        let mut schedule = Schedule::of_load((f64::from(alerts) * core_share).ceil() as u32, rate, arguments);
+        schedule.core_share = Some(core_share).filter(|share| *share < 1.0);
+        Arc::new(schedule)
+    };
     let mut rows = vec![];
-    for percent in STEPS {
-        let schedule = schedule(lossless * percent / 100, arguments);
-        for contender in arguments.evidence.contenders(&peers) {
-            rows.push(Row::measure(percent, contender, &schedule, arguments)?);
+    for contender in arguments.evidence.contenders(&GOALS.map(|(peer, _)| peer)) {
+        let mut search = Search::default();
+        while let Some(rate) = search.next_rate((full_rate * core_share) as u64) {
+            let row = Row::measure(contender, &schedule(rate), arguments)?;
+            search.steps.push((rate, row.has_passed()));
+            rows.push(row);
         }
     }
-    println!("\nThe lossless rate of {} is {lossless} packets/s.", base.name());
+    println!("\nEach contender has {core_share:.2} of a core.");
     print(&rows);
     judge(&rows);
     Ok(rows)
 }
 
-fn schedule(rate: u64, arguments: &Arguments) -> Arc<Schedule> {
-    let alerts = arguments.evidence.alerts.unwrap_or(ALERTS_PER_SECOND);
-    Arc::new(Schedule::of_load(alerts, rate, arguments))
+/// The packets per second that the sender reaches without a pause.
+fn sender_rate(arguments: &Arguments) -> Outcome<f64> {
+    let mut setup = Setup::without_daemon(1, arguments)?;
+    setup.warm_up(crate::link::RATE, 0.1)?;
+    let mut plan = at_rate(crate::link::RATE, 4.0);
+    plan.rate = None;
+    Ok(setup.sender.send(&plan)?.rate())
 }
 
-/// Begins with the rate at which the contender would just fill its core.
-fn lossless_rate(contender: Contender, safe_rate: u64, arguments: &Arguments) -> Outcome<u64> {
-    let run_at = |rate: u64| Outcome::Ok(contender.run(&schedule(rate, arguments), arguments)?.0);
-    let mut rate = (safe_rate as f64 / run_at(safe_rate)?.round.cores) as u64;
-    let (mut lossless, mut has_lost) = (None, false);
-    for _ in 0..SEARCH_RUNS {
-        let factor = if run_at(rate)?.not_analyzed == 0 {
-            lossless = Some(rate);
-            SEARCH_FACTOR
-        } else {
-            has_lost = true;
-            1.0 / SEARCH_FACTOR
+/// The rates that were tried, each with whether it passed.
+#[derive(Default)]
+struct Search {
+    steps: Vec<(u64, bool)>,
+}
+
+impl Search {
+    fn next_rate(&self, first: u64) -> Option<u64> {
+        let rates = |wanted: bool| {
+            self.steps
+                .iter()
+                .filter(move |(_, passed)| *passed == wanted)
+                .map(|(rate, _)| *rate as f64)
         };
-        if let Some(rate) = lossless.filter(|_| has_lost) {
-            return Ok(rate);
-        }
-        rate = (rate as f64 * factor) as u64;
+        let next = match (rates(true).reduce(f64::max), rates(false).reduce(f64::min)) {
+            (None, None) => first as f64,
+            (Some(passed), None) => passed * SEARCH_FACTOR,
+            (None, Some(failed)) => failed / SEARCH_FACTOR,
+            (Some(passed), Some(failed)) => {
+                (failed / passed > PRECISION).then(|| (passed * failed).sqrt())?
+            }
+        };
+        (self.steps.len() < MAX_RUNS).then_some(next as u64)
     }
-    Err(format!(
-        "{SEARCH_RUNS} runs found no limit of {}; is the machine busy?",
-        contender.name()
-    )
-    .into())
 }
 
 impl Row {
-    fn measure(
-        percent: u64,
-        contender: Contender,
-        schedule: &Arc<Schedule>,
-        arguments: &Arguments,
-    ) -> Outcome<Self> {
+    fn has_passed(&self) -> bool {
+        100 * self.stored_outside_bulk >= 99 * self.outside_bulk
+    }
+
+    fn measure(contender: Contender, schedule: &Arc<Schedule>, arguments: &Arguments) -> Outcome<Self> {
         let (run, setup) = contender.run(schedule, arguments)?;
         let flows = exports::stored_flows(contender, &setup.network, &schedule.incidents, arguments)?;
         let alerted = || {
@@ -103,7 +119,7 @@ impl Row {
         };
         let kinds = schedule.incidents.iter().map(|incident| incident.kind);
         Ok(Self {
-            percent,
+            rate: schedule.rate,
             contender,
             planted: schedule.incidents.len(),
             alerted: run.alerted.len(),
@@ -121,7 +137,7 @@ impl Row {
 
 fn print(rows: &[Row]) {
     print_header(&[
-        "load, %",
+        "packets/s",
         "Gbit/s",
         "contender",
         "cores",
@@ -137,7 +153,7 @@ fn print(rows: &[Row]) {
     for row @ Row { run, .. } in rows {
         println!(
             "| {} | {:.2} | {} | {:.2} | {} of {} | {} of {} | {} of {} | {} | {} | {} | {} |",
-            row.percent,
+            row.rate,
             run.round.sent.gbit_per_second(),
             row.contender.name(),
             run.round.cores,
@@ -160,28 +176,38 @@ fn print(rows: &[Row]) {
 
 fn judge(rows: &[Row]) {
     let of = |contender| rows.iter().filter(move |row| row.contender == contender);
-    let at = |percent| of(Trawl).filter(move |row| row.percent == percent);
-    let mut goals = vec![
-        (
-            "at the lossless rate, nothing is shed, and every alerted TLS flow within the limit is whole",
-            at(100).all(|row| row.run.not_analyzed == 0 && row.whole_tls_flows == row.tls_flows),
-        ),
-        (
-            "at twice that rate, 99 % of the alerts outside bulk are raised and stored",
-            at(200).all(|row| 100 * row.stored_outside_bulk >= 99 * row.outside_bulk),
-        ),
-        (
-            "no incomplete file claims to be complete",
-            of(Trawl).all(|row| row.false_claims == 0),
-        ),
-    ];
-    if of(PcapLogAlerts).next().is_some() {
-        goals.push((
-            "no step has fewer alerts than pcap-log alerts",
-            of(Trawl)
-                .zip(of(PcapLogAlerts))
-                .all(|(own, peer)| own.alerted >= peer.alerted),
-        ));
-    }
+    let highest = |contender| {
+        of(contender)
+            .filter(|row| row.has_passed())
+            .map(|row| row.rate)
+            .max()
+    };
+    let mut goals = Vec::from_iter(GOALS.into_iter().filter_map(|(peer, least)| {
+        let (ratio, name) = (highest(Trawl).unwrap_or(0) as f64 / highest(peer)? as f64, peer.name());
+        let goal = format!("99 % of the alerts outside bulk are raised and stored at {least} times the rate of {name}: {ratio:.2}");
+        Some((goal, ratio >= least))
+    }));
+    goals.push((
+        "no incomplete file claims to be complete".into(),
+        of(Trawl).all(|row| row.false_claims == 0),
+    ));
     print_goals(&goals);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn search_ends_just_below_the_limit_from_either_side() {
+        for limit in [40_000, 99_000, 101_000, 290_000] {
+            let mut search = Search::default();
+            while let Some(rate) = search.next_rate(100_000) {
+                search.steps.push((rate, rate <= limit));
+            }
+            let passed = search.steps.iter().filter(|(_, passed)| *passed);
+            let found = passed.map(|(rate, _)| *rate).max().unwrap();
+            assert!(found as f64 * PRECISION > limit as f64, "{:?}", search.steps);
+        }
+    }
 }

@@ -32,6 +32,8 @@ pub struct Schedule {
     pub rate: u64,
     /// The position at which Trawl is restarted.
     pub restart_at: Option<u64>,
+    /// What the contenders get of their core, if not all.
+    pub core_share: Option<f64>,
 }
 
 struct Slot {

@@ -24,6 +24,8 @@ const MEMORY_CAPS: [&str; 4] = [
 ];
 /// New connections cost Suricata more than the mix.
 pub const WARM_UP_RATE: u64 = 50_000;
+/// A run whose sender falls further behind says nothing about its rate.
+const MIN_RATE_SHARE: f64 = 0.98;
 const ON_INTERFACE: &str = "--af-packet";
 const BYPASS: [&str; 2] = [
     "--set=app-layer.protocols.tls.encryption-handling=bypass",
@@ -132,6 +134,10 @@ impl Sensor {
             rate: Some(rate),
             duration: None,
         })?;
+        if round.sent.rate() < MIN_RATE_SHARE * rate as f64 {
+            let reached = round.sent.rate();
+            return Err(format!("the sender reached only {reached:.0} of {rate} packets/s").into());
+        }
         if let Some((before, after)) = before.zip(received(&self.setup)?) {
             self.lost_in_ring += frames.saturating_sub(after.counters.packets - before.counters.packets);
         }
