@@ -36,14 +36,14 @@ pub(super) struct AnalyzerPressure {
 }
 
 impl AnalyzerPressure {
-    /// Whether it reads, and still falls so far behind that its feed drops plain text.
-    pub fn is_losing(&mut self, backlog: RingBacklog) -> bool {
+    /// The plain text that its feed drops, if it reads and still falls so far behind.
+    pub fn losing(&mut self, backlog: RingBacklog) -> Option<Priority> {
         let is_reading = std::mem::replace(&mut self.read_bytes, backlog.read_bytes) != backlog.read_bytes;
         let fill = Fill {
             unread: if is_reading { backlog.unread_bytes } else { 0 },
             capacity: backlog.ring_bytes,
         };
-        self.pressure.observe(fill, Priority::BeyondDepth).is_some()
+        self.pressure.observe(fill, Priority::BeyondDepth)
     }
 }
 
@@ -53,7 +53,7 @@ pub(crate) struct FeedPressure {
     analyzers: Vec<(Gauge, AnalyzerPressure)>,
     cpu: CpuShortage,
     checked_ns: u64,
-    was_starved: bool,
+    level: Option<Priority>,
 }
 
 impl FeedPressure {
@@ -62,19 +62,32 @@ impl FeedPressure {
             .extend(gauge.map(|gauge| (gauge, AnalyzerPressure::default())));
     }
 
+    /// What the analyzers need to have shunted. `readers` are all feeds and the history on disk.
+    ///
     /// Must be called by the receive thread. If that never waits for a CPU, an analyzer would gain nothing from a shunt.
-    pub fn is_starved(&mut self, now_ns: u64) -> bool {
+    pub fn level(&mut self, readers: usize, now_ns: u64) -> Option<Priority> {
         if now_ns.abs_diff(self.checked_ns) < FEED_CHECK_NS {
-            return self.was_starved;
+            return self.level;
         }
         self.checked_ns = now_ns;
-        let mut is_losing = false;
+        let mut losing = Vec::new();
         self.analyzers.retain_mut(|(gauge, analyzer)| {
             let backlog = gauge.fullest_ring();
-            is_losing |= backlog.is_some_and(|backlog| analyzer.is_losing(backlog));
+            losing.extend(backlog.and_then(|backlog| analyzer.losing(backlog)));
             backlog.is_some()
         });
-        self.was_starved = is_losing && self.cpu.is_found(Instant::now(), cpu_wait::of_this_thread);
-        self.was_starved
+        self.level = dispensable(&losing, readers)
+            .filter(|_| self.cpu.is_found(Instant::now(), cpu_wait::of_this_thread));
+        self.level
     }
+}
+
+/// What all readers lose anyway. While one keeps up, the others can cost it only what no analyzer can read.
+pub(super) fn dispensable(losing: &[Priority], readers: usize) -> Option<Priority> {
+    let least = losing.iter().copied().min()?;
+    Some(if losing.len() >= readers {
+        least
+    } else {
+        Priority::EncryptedBulk
+    })
 }

@@ -1,12 +1,12 @@
 //! Decides which flows of a queue the kernel drops.
 //!
 //! Every decision holds until the end of its second on the clock. The flow history has marked a fast flow as lacking frames
-//! for just that long, so it needs to know nothing of the shunt. Each second begins without a shunt, and has one only if
-//! its reason returns.
+//! for just that long, so it needs to know nothing of the shunt. Each second begins without a shunt, and names its flows anew.
 
 use trawl_filter::flow_table::{Allowance, TrackedFrame};
 
 use super::Priority;
+use super::hold::Hold;
 use super::log::ShuntLog;
 use super::pressure::Pressure;
 use crate::flow_tag::{FlowTag, TagMap};
@@ -32,8 +32,9 @@ struct FastFlow {
 #[derive(Debug, Default)]
 pub(crate) struct Shunter {
     ring: Pressure,
+    hold: Hold,
     now_ns: u64,
-    /// The highest priority whose flows are named now. A backlog that shrinks costs no further flow.
+    /// The highest priority whose flows are named now. A single backlog that shrinks costs no further flow.
     level: Option<Priority>,
     /// The flows that were named in this second.
     named: Vec<(FlowTag, ShuntSlot)>,
@@ -45,7 +46,7 @@ pub(crate) struct Shunter {
 
 impl Shunter {
     /// Takes the state of the buffers before a batch is received.
-    pub fn observe(&mut self, ring: Fill, is_analyzer_starved: bool, now_ns: u64) {
+    pub fn observe(&mut self, ring: Fill, for_analyzers: Option<Priority>, now_ns: u64) {
         if !whole_second(self.now_ns).contains(&now_ns) {
             self.named.clear();
             self.fast.retain(|_, flow| {
@@ -54,10 +55,8 @@ impl Shunter {
             });
         }
         self.now_ns = now_ns;
-        // The other analyzers may keep up, so one of them can cost only what none can read.
-        let for_analyzer = is_analyzer_starved.then_some(Priority::EncryptedBulk);
         let for_ring = self.ring.observe(ring, Priority::EncryptedBulk);
-        self.level = for_analyzer.max(for_ring);
+        self.level = self.hold.level(for_analyzers.max(for_ring), now_ns);
     }
 
     /// Takes each frame of the queue. Returns why its flow should be shunted, unless something wants it.

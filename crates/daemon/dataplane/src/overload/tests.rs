@@ -4,7 +4,7 @@ use trawl_feed::RingBacklog;
 use trawl_filter::flow_table::{Allowance, FlowMark, TrackedFrame};
 
 use super::log::{MAX_FLOWS, ShuntLog};
-use super::pressure::AnalyzerPressure;
+use super::pressure::{AnalyzerPressure, dispensable};
 use super::shunter::GRACE_NS;
 use super::*;
 use crate::flow_tag::FlowTag;
@@ -40,7 +40,7 @@ fn due(shunter: &mut Shunter, percents: &[u64], is_starved: bool, now_ns: u64) -
             unread: 8 * percent,
             capacity: 800,
         };
-        shunter.observe(fill, is_starved, now_ns);
+        shunter.observe(fill, is_starved.then_some(Priority::EncryptedBulk), now_ns);
     }
     [0, 1, 2].map(|number| {
         shunter.is_due(tag(number), &fast(number, Allowance::FirstBeyond, 100)) == Some(ShuntReason::Overload)
@@ -108,14 +108,50 @@ fn analyzer_that_is_stopped_or_catches_up_causes_no_shunt() {
     ] {
         let mut analyzer = AnalyzerPressure::default();
         let found = readings.iter().any(|&(read_bytes, percent)| {
-            analyzer.is_losing(RingBacklog {
+            let backlog = RingBacklog {
                 read_bytes,
                 unread_bytes: 8 * percent,
                 ring_bytes: 800,
-            })
+            };
+            analyzer.losing(backlog).is_some()
         });
         assert_eq!(found, is_losing, "{readings:?}");
     }
+}
+
+#[test]
+fn plain_bulk_is_shunted_for_analyzers_only_if_every_reader_loses_it() {
+    use Priority::{BeyondDepth, Bulk, EncryptedBulk};
+    for (losing, readers, expected) in [
+        (&[][..], 1, None),
+        (&[Bulk], 1, Some(Bulk)),
+        (&[Bulk], 2, Some(EncryptedBulk)),
+        (&[Bulk, BeyondDepth], 2, Some(BeyondDepth)),
+    ] {
+        assert_eq!(dispensable(losing, readers), expected, "{losing:?} of {readers}");
+    }
+}
+
+#[test]
+fn lasting_overload_rarely_needs_a_backlog_and_a_single_one_leaves_no_shunt() {
+    // The ring fills in each second of the overload that begins without a shunt.
+    let run = |overloaded: &dyn Fn(u64) -> bool| {
+        let (mut shunter, mut backlogs, mut held) = (with_old_flows(), vec![], vec![]);
+        for second in 1..80 {
+            if due(&mut shunter, &[0], false, second * SECOND)[1] {
+                held.push(second);
+            } else if overloaded(second) {
+                backlogs.push(second);
+                assert!(due(&mut shunter, &[80, 80], false, second * SECOND + 1)[1]);
+            }
+        }
+        (backlogs, held.last().copied())
+    };
+    assert_eq!(
+        run(&|second| second % 10 == 0),
+        (vec![10, 20, 30, 40, 50, 60, 70], None)
+    );
+    assert_eq!(run(&|second| second < 40), (vec![1, 2, 4, 9, 26], Some(42)));
 }
 
 #[test]

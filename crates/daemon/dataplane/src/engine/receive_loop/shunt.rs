@@ -16,8 +16,9 @@ use crate::ring::shunt::ShuntReason;
 impl ReceiveLoop {
     pub(super) fn observe_backlog(&mut self, now: u64) {
         if let Some(shunt) = self.ring.shunt() {
-            self.shunter
-                .observe(shunt.fill(), self.feed_pressure.is_starved(now), now);
+            let readers = self.feeds.len() + self.direct_feeds.len() + usize::from(self.disk.is_some());
+            let for_analyzers = self.feed_pressure.level(readers, now);
+            self.shunter.observe(shunt.fill(), for_analyzers, now);
         }
     }
 

@@ -51,15 +51,20 @@ pub fn run(safe_rate: u64, arguments: &Arguments) -> Outcome<Vec<Row>> {
         schedule.core_share = Some(core_share).filter(|share| *share < 1.0);
         Arc::new(schedule)
     };
+    let contenders = arguments.evidence.contenders(&GOALS.map(|(peer, _)| peer));
+    let mut searches = Vec::from_iter(contenders.iter().map(|_| Search::default()));
     let mut rows = vec![];
-    for contender in arguments.evidence.contenders(&GOALS.map(|(peer, _)| peer)) {
-        let mut search = Search::default();
-        while let Some(rate) = search.next_rate((full_rate * core_share) as u64) {
-            let row = Row::measure(contender, &schedule(rate), arguments)?;
-            search.steps.push((rate, row.has_passed()));
-            rows.push(row);
+    // In turns, because the speed of a shared core drifts.
+    for _ in 0..MAX_RUNS {
+        for (contender, search) in contenders.iter().zip(&mut searches) {
+            if let Some(rate) = search.next_rate((full_rate * core_share) as u64) {
+                let row = Row::measure(*contender, &schedule(rate), arguments)?;
+                search.steps.push((rate, row.has_passed()));
+                rows.push(row);
+            }
         }
     }
+    rows.sort_by_key(|row| (row.contender as u8, row.rate));
     println!("\nEach contender has {core_share:.2} of a core.");
     print(&rows);
     judge(&rows);
@@ -97,7 +102,7 @@ impl Search {
                 (failed / passed > PRECISION).then(|| (passed * failed).sqrt())?
             }
         };
-        (self.steps.len() < MAX_RUNS).then_some(next as u64)
+        Some(next as u64)
     }
 }
 
@@ -202,8 +207,9 @@ mod tests {
     fn search_ends_just_below_the_limit_from_either_side() {
         for limit in [40_000, 99_000, 101_000, 290_000] {
             let mut search = Search::default();
-            while let Some(rate) = search.next_rate(100_000) {
-                search.steps.push((rate, rate <= limit));
+            for _ in 0..MAX_RUNS {
+                let rate = search.next_rate(100_000);
+                search.steps.extend(rate.map(|rate| (rate, rate <= limit)));
             }
             let passed = search.steps.iter().filter(|(_, passed)| *passed);
             let found = passed.map(|(rate, _)| *rate).max().unwrap();
