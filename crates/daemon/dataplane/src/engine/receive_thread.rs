@@ -11,10 +11,13 @@ use std::time::Duration;
 use rustix::event::{PollFd, Timespec, poll};
 
 use super::receive_loop::{ReceiveLoop, StepOutcome};
+use crate::ring::queue::Waiting;
 use crate::{clock, cpu};
 
 /// How long the thread leaves its core to writers that it outruns.
 const WRITERS_TURN: Duration = Duration::from_micros(500);
+/// Each batch begins with cold caches, also for the analyzers. So a small one grows for up to so many further delays.
+const FURTHER_DELAYS: usize = 3;
 
 struct ReceiveThread {
     queues: Vec<ReceiveLoop>,
@@ -69,8 +72,19 @@ impl ReceiveThread {
         // `None`, for a queue that must not wait, is the least.
         let delay = self.queues.iter().map(ReceiveLoop::batch_delay).min().flatten();
         match delay {
-            Some(delay) if was_busy => std::thread::sleep(delay),
+            Some(delay) if was_busy => self.gather(delay),
             _ => self.wait_for_events(),
+        }
+    }
+
+    /// Lets frames gather. After the first delay, a command ends that.
+    fn gather(&mut self, delay: Duration) {
+        std::thread::sleep(delay);
+        for _ in 0..FURTHER_DELAYS {
+            let waiting = self.queues.iter_mut().map(ReceiveLoop::waiting).max();
+            if waiting != Some(Waiting::Few) || self.poll(false, delay) {
+                break;
+            }
         }
     }
 
@@ -79,12 +93,22 @@ impl ReceiveThread {
         let now = clock::realtime_ns();
         let timeouts = self.queues.iter_mut().map(|queue| queue.prepare_wait(now));
         let timeout = timeouts.min().unwrap_or(Duration::ZERO);
-        let mut fds: Vec<PollFd<'_>> = self.queues.iter().flat_map(ReceiveLoop::poll_fds).collect();
-        let _ = poll(&mut fds, Timespec::try_from(timeout).ok().as_ref());
+        self.poll(true, timeout);
+    }
+
+    /// Waits for a command, and `with_rings` also for frames. Returns false after the timeout.
+    fn poll(&mut self, with_rings: bool, timeout: Duration) -> bool {
+        let mut fds: Vec<PollFd<'_>> = self
+            .queues
+            .iter()
+            .flat_map(|queue| queue.poll_fds(with_rings))
+            .collect();
+        let ready = poll(&mut fds, Timespec::try_from(timeout).ok().as_ref());
         let events: Vec<_> = fds.iter().map(PollFd::revents).collect();
         for (queue, events) in self.queues.iter_mut().zip(events.as_chunks().0) {
             queue.finish_wait(*events);
         }
+        ready != Ok(0)
     }
 }
 

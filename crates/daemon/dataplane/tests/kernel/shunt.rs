@@ -12,7 +12,7 @@ use trawl_control::ChecksumAlgorithm;
 use trawl_dataplane::buffers::batch::BatchedPacket;
 use trawl_dataplane::feed::{Selected, Selection};
 use trawl_dataplane::ring::history::QueueHistory;
-use trawl_dataplane::ring::queue::{Frame, Losses, ReceivedTotals};
+use trawl_dataplane::ring::queue::{Frame, Losses, ReceivedTotals, Waiting};
 use trawl_dataplane::ring::shunt::{Shunt, ShuntReason, ShuntSlot};
 use trawl_dataplane::ring::{Ring, xdp};
 use trawl_dataplane::{CaptureSpec, Engine, FeedOutput, History, MirrorInterface, SendReport, clock};
@@ -256,13 +256,16 @@ fn full_table_and_colliding_flows_drop_no_other_flow() {
 #[test]
 fn backlog_reaches_the_last_limit_before_a_frame_is_lost() {
     let mut link = Link::new();
-    let wanted = link.shunt().fill().capacity / 8 * 7 + 1;
+    let capacity = link.shunt().fill().capacity;
+    let wanted = capacity / 8 * 7 + 1;
     for sent in 1..=wanted {
         link.far.send(&frame(0, 60)).unwrap();
         let began = Instant::now();
         while link.shunt().fill().unread < sent {
             assert!(began.elapsed() < TIMEOUT, "frame {sent} of {wanted} has vanished");
         }
+        let is_due = link.opened.queues[0].ring.waiting() == Waiting::Due;
+        assert_eq!(is_due, sent >= capacity / 16);
     }
     assert_eq!(link.opened.queues[0].losses().unwrap().ring, Some(0));
 }

@@ -117,6 +117,15 @@ impl Losses {
     }
 }
 
+/// The frames in a ring, the least urgent first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Waiting {
+    None,
+    /// So few that the ring still has room for nearly any burst of one [`Ring::batch_delay`].
+    Few,
+    Due,
+}
+
 /// The ring of one receive queue of an interface. Owned by its receive thread.
 pub trait Ring: std::fmt::Debug + Send {
     /// Copies arrived frames into the history, and returns their buffers to the kernel. Takes no more frames per call
@@ -144,6 +153,11 @@ pub trait Ring: std::fmt::Debug + Send {
     /// `None` where the kernel cannot drop flows before this ring.
     fn shunt(&mut self) -> Option<&mut dyn Shunt> {
         None
+    }
+
+    /// How many frames wait. A ring that cannot tell is always due.
+    fn waiting(&mut self) -> Waiting {
+        Waiting::Due
     }
 
     /// False once the interface has left the network namespace. The ring then receives and counts nothing, even after the

@@ -8,6 +8,7 @@ use super::ReceiveLoop;
 use super::closing::TICK_NS;
 use crate::clock;
 use crate::engine::history_cursor::HistoryCursor;
+use crate::ring::queue::Waiting;
 
 /// Longest sleep while a capture is paused: other queues recycle its frames, and do not wake this one.
 const PAUSED_NS: u64 = 5_000_000;
@@ -35,6 +36,15 @@ impl ReceiveLoop {
         self.ring.batch_delay()
     }
 
+    /// The frames in the ring. A reader of the past waits for the thread too, and is always due.
+    pub fn waiting(&mut self) -> Waiting {
+        let waits_for_disk = self.disk.as_ref().is_some_and(|disk| !disk.has_room());
+        match waits_for_disk || !self.cursors.is_empty() || !self.surveys.is_empty() {
+            true => Waiting::Due,
+            false => self.ring.waiting(),
+        }
+    }
+
     /// Must be called before the thread sleeps. Returns for how long the thread may sleep.
     pub fn prepare_wait(&mut self, now: u64) -> Duration {
         let waits_for_disk = self.disk.as_ref().is_some_and(|disk| !disk.has_room());
@@ -53,11 +63,11 @@ impl ReceiveLoop {
         }
     }
 
-    /// What ends the sleep: the ring, and the descriptor for commands and returned buffers.
-    pub fn poll_fds(&self) -> [PollFd<'_>; 2] {
+    /// What ends the sleep: the descriptor for commands and returned buffers, and the ring if it is `with_ring`.
+    pub fn poll_fds(&self, with_ring: bool) -> [PollFd<'_>; 2] {
         let wake = PollFd::new(&self.wake, PollFlags::IN);
         // An error of the ring cannot be masked.
-        if self.resting_until_ns.is_some() {
+        if self.resting_until_ns.is_some() || !with_ring {
             return [wake.clone(), wake];
         }
         [PollFd::from_borrowed_fd(self.ring.poll_fd(), PollFlags::IN), wake]

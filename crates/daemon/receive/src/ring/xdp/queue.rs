@@ -19,11 +19,13 @@ use crate::clock;
 use crate::ring::flow_history::whole_second;
 use crate::ring::history::QueueHistory;
 use crate::ring::prefetch::PREFETCH_DISTANCE;
-use crate::ring::queue::{Frame, Losses, ReceivedTotals, Ring};
+use crate::ring::queue::{Frame, Losses, ReceivedTotals, Ring, Waiting};
 use crate::ring::shunt::{Fill, Shunt, ShuntReason, ShuntSlot};
 use crate::sys::nic_losses::NicLosses;
 
 const VISIBILITY_DELAY_NS: u64 = 10_000_000;
+/// Frames are few while they take less than one in so many buffers.
+const FEW_SHARE: u64 = 16;
 
 /// An AF_XDP queue.
 pub(super) struct XdpQueue {
@@ -266,6 +268,14 @@ impl Ring for XdpQueue {
 
     fn batch_delay(&self) -> Option<Duration> {
         (!self.socket.busy_poll).then_some(self.batch_delay)
+    }
+
+    fn waiting(&mut self) -> Waiting {
+        match self.fill().unread {
+            0 => Waiting::None,
+            unread if unread < self.buffers / FEW_SHARE => Waiting::Few,
+            _ => Waiting::Due,
+        }
     }
 
     fn polls_driver(&self) -> bool {
