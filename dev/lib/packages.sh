@@ -67,6 +67,7 @@ packages_of() {
       python) echo python3-pip ;;
       bench) expand_packages @base @build @kernel @peers python3 suricata ;;
       bench-link) expand_packages @link; packages_of bench ;;
+      bench-commands) echo zstd; packages_of bench ;;
       bench-replay) expand_packages @base @build @kernel debian-archive-keyring python3 umoci ;;
       demo) expand_packages @base @build @office suricata ;;
       test-cluster | all) expand_packages @installation ;;

@@ -4,6 +4,7 @@ import json
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
+from pathlib import Path
 from urllib.parse import urlencode
 
 # Long enough for every log.
@@ -84,6 +85,15 @@ def searches(of: Subjects) -> list[Search]:
             f"record?id={of.alert}&address={of.busiest}",
         ),
     ]
+
+
+def hunt(trawlctl: Callable[..., bytes], file: Path) -> list[str]:
+    """Writes 100,000 indicators into the file, and returns the command that hunts for them."""
+    since = f"--since={PERIOD}"
+    file.write_text(
+        indicators(trawlctl("search", since, "--output=json", "--type=dns"))
+    )
+    return ["hunt", since, f"--indicators={file}"]
 
 
 def indicators(lookups: bytes) -> str:
