@@ -91,9 +91,13 @@ impl TimestampResolution {
     }
 
     /// Nanoseconds since the epoch of `ticks`, or `None` when they do not fit into 64 bits.
+    #[inline]
     pub fn nanoseconds(self, ticks: u64, offset_secs: i64) -> Option<u64> {
         let ticks = i128::from(ticks);
         let nanos = match self {
+            // Nearly every file has one of these two, which need no power of ten.
+            Self::Decimal(9) => ticks,
+            Self::Decimal(6) => ticks * 1000,
             Self::Decimal(n) if n <= 9 => ticks * 10i128.pow(9 - u32::from(n)),
             Self::Decimal(n) => ticks / 10i128.pow(u32::from(n) - 9),
             Self::Binary(n) => (ticks * 1_000_000_000) >> n,

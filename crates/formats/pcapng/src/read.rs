@@ -13,8 +13,8 @@ use std::ops::Range;
 
 use crate::block::SECTION_HEADER;
 
-/// Bytes that one read asks for.
-const READ_SIZE: usize = 32 << 10;
+/// Bytes that one read asks for. A `BufReader` whose buffer is no larger passes such a read on without a copy.
+const READ_SIZE: usize = 64 << 10;
 
 /// Why reading stopped. Offsets are bytes from the start of the file to the start of the block or record.
 #[derive(Debug, thiserror::Error)]
@@ -32,7 +32,7 @@ pub enum ReadError {
 }
 
 /// One packet.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Packet {
     /// LINKTYPE value, which says with what header `data` begins; 1 is Ethernet.
     pub link_type: u16,
@@ -51,6 +51,15 @@ impl Packet {
     #[must_use]
     pub fn is_context(&self) -> bool {
         self.comment.as_deref() == Some(crate::write::CONTEXT_COMMENT)
+    }
+
+    /// Replaces the packet with one that has neither a time nor a comment, and keeps its allocation.
+    #[inline]
+    fn replace(&mut self, link_type: u16, wire_length: u32, data: &[u8]) {
+        (self.link_type, self.wire_length) = (link_type, wire_length);
+        (self.time_ns, self.comment) = (None, None);
+        self.data.clear();
+        self.data.extend_from_slice(data);
     }
 }
 
@@ -82,7 +91,7 @@ impl<R: Read> PacketReader<R> {
         };
         let format = if magic == SECTION_HEADER.to_be_bytes() {
             let mut context = pcapng::Context::new();
-            source.parse(|bytes| context.block(bytes))?;
+            source.parse(|bytes| context.block(bytes, &mut Packet::default()))?;
             Format::Pcapng(context)
         } else {
             let header = source.parse(pcap::FileHeader::parse)?;
@@ -93,15 +102,22 @@ impl<R: Read> PacketReader<R> {
 
     /// The next packet, or `None` after the last.
     pub fn next_packet(&mut self) -> Result<Option<Packet>, ReadError> {
+        let mut packet = Packet::default();
+        Ok(self.read_packet(&mut packet)?.then_some(packet))
+    }
+
+    /// Overwrites `packet` with the next one, which saves an allocation. Returns `false` after the last.
+    #[inline]
+    pub fn read_packet(&mut self, packet: &mut Packet) -> Result<bool, ReadError> {
         match &mut self.format {
-            Format::Pcap(header) => self.source.parse(|bytes| header.record(bytes)),
+            Format::Pcap(header) => Ok(self.source.parse(|bytes| header.record(bytes, packet))?.is_some()),
             Format::Pcapng(context) => {
-                while let Some(packet) = self.source.parse(|bytes| context.block(bytes))? {
-                    if packet.is_some() {
-                        return Ok(packet);
+                while let Some(is_packet) = self.source.parse(|bytes| context.block(bytes, packet))? {
+                    if is_packet {
+                        return Ok(true);
                     }
                 }
-                Ok(None)
+                Ok(false)
             }
         }
     }
@@ -147,6 +163,7 @@ impl<R: Read> Source<R> {
     }
 
     /// Parses the next block or record, or returns `None` at the end of the file.
+    #[inline]
     fn parse<T>(&mut self, mut parser: impl FnMut(&[u8]) -> Parsed<T>) -> Result<Option<T>, ReadError> {
         let at = self.at;
         loop {
@@ -166,6 +183,7 @@ impl<R: Read> Source<R> {
     }
 
     /// Reads once, and returns `false` at the end of the file. Memory grows with what the file holds, not with what it claims.
+    #[cold]
     fn read_more(&mut self) -> io::Result<bool> {
         let kept = self.unparsed.len();
         if self.unparsed.start > 0 {

@@ -41,8 +41,8 @@ impl FileHeader {
         Ok((FILE_HEADER_BYTES, Self { header, packet_start }))
     }
 
-    /// Parses the record at the start of `bytes`. Its packet may be longer than the file's snaplen.
-    pub(super) fn record(&self, bytes: &[u8]) -> Parsed<Packet> {
+    /// Parses the record at the start of `bytes` into `packet`, which may be longer than the file's snaplen.
+    pub(super) fn record(&self, bytes: &[u8], packet: &mut Packet) -> Parsed<()> {
         let record = match self.header.endianness {
             Endianness::Little => RawPcapPacket::from_slice::<LittleEndian>(bytes),
             Endianness::Big => RawPcapPacket::from_slice::<BigEndian>(bytes),
@@ -59,14 +59,10 @@ impl FileHeader {
             PcapTsResolution::MicroSecond => 1000,
             PcapTsResolution::NanoSecond => 1,
         };
-        let packet = Packet {
-            // The upper half says whether frames end in a frame check sequence.
-            link_type: u32::from(self.header.datalink) as u16,
-            wire_length: record.orig_len.max(record.incl_len),
-            data: data.to_vec(),
-            time_ns: Some(u64::from(record.ts_sec) * 1_000_000_000 + u64::from(record.ts_frac) * tick_ns),
-            comment: None,
-        };
-        Ok((end, packet))
+        // The upper half says whether frames end in a frame check sequence.
+        let link_type = u32::from(self.header.datalink) as u16;
+        packet.replace(link_type, record.orig_len.max(record.incl_len), data);
+        packet.time_ns = Some(u64::from(record.ts_sec) * 1_000_000_000 + u64::from(record.ts_frac) * tick_ns);
+        Ok((end, ()))
     }
 }

@@ -38,66 +38,76 @@ impl Context {
         &self.statistics
     }
 
-    /// Parses the block at the start of `bytes`, and returns the packet that it holds.
-    pub(super) fn block(&mut self, bytes: &[u8]) -> Parsed<Option<Packet>> {
+    /// Parses the block at the start of `bytes`. Returns whether it holds a packet, which then overwrites `packet`.
+    pub(super) fn block(&mut self, bytes: &[u8], packet: &mut Packet) -> Parsed<bool> {
         let order = self.order;
         let raw = match order {
             ByteOrder::Little => RawBlock::from_slice::<LittleEndian>(bytes),
             ByteOrder::Big => RawBlock::from_slice::<BigEndian>(bytes),
         };
         let (_, raw) = raw.map_err(parse_error)?;
-        let body = &raw.body[..];
-        let packet = match raw.type_ {
+        let (length, body) = (raw.initial_len as usize, &raw.body[..]);
+        match raw.type_ {
+            block::ENHANCED_PACKET => self.packet(order.u32(body, 0), body, packet)?,
+            block::OBSOLETE_PACKET => self.packet(order.u16(body, 0).into(), body, packet)?,
+            block::SIMPLE_PACKET => self.simple_packet(body, packet)?,
+            other => return self.other_block(other, body).map(|()| (length, false)),
+        }
+        Ok((length, true))
+    }
+
+    #[cold]
+    fn other_block(&mut self, block_type: u32, body: &[u8]) -> Result<(), ParseError> {
+        match block_type {
             block::SECTION_HEADER => {
                 let magic = body.first_chunk::<16>().map(|fields| &fields[..4]);
                 let order = magic.and_then(ByteOrder::from_magic);
                 self.order = order.ok_or(Damaged("a section header that is too short"))?;
                 self.interfaces.clear();
-                None
             }
             block::INTERFACE_DESCRIPTION => {
                 if body.len() < 8 || self.interfaces.len() == MAX_INTERFACES {
                     return Err(Damaged("it describes no interface that can be used"));
                 }
-                self.interfaces.push(interface(order, body));
-                None
+                self.interfaces.push(interface(self.order, body));
             }
             block::INTERFACE_STATISTICS => {
                 if self.statistics.len() == MAX_STATISTICS {
                     self.statistics.remove(0);
                 }
-                self.statistics.extend(comment(order, body, 12));
-                None
+                self.statistics.extend(comment(self.order, body, 12));
             }
-            block::ENHANCED_PACKET => Some(self.packet(order.u32(body, 0), body)?),
-            block::OBSOLETE_PACKET => Some(self.packet(order.u16(body, 0).into(), body)?),
-            block::SIMPLE_PACKET => Some(self.simple_packet(body)?),
-            _ => None,
-        };
-        Ok((raw.initial_len as usize, packet))
+            _ => {}
+        }
+        Ok(())
     }
 
     /// An enhanced or obsolete packet block: both have the same fields after the interface.
-    fn packet(&self, interface: u32, body: &[u8]) -> Result<Packet, ParseError> {
-        let order = self.order;
-        let interface = usize::try_from(interface)
-            .ok()
-            .and_then(|n| self.interfaces.get(n));
+    #[inline(always)]
+    fn packet(&self, interface: u32, body: &[u8], packet: &mut Packet) -> Result<(), ParseError> {
+        let (order, interface) = (self.order, self.interface(interface)?);
         let captured = order.u32(body, 12);
-        let packet = packet(interface, body, 20, captured, order.u32(body, 16))?;
+        let data = packet_bytes(body, 20, captured)?;
+        packet.replace(interface.link_type, order.u32(body, 16).max(captured), data);
         let ticks = u64::from(order.u32(body, 4)) << 32 | u64::from(order.u32(body, 8));
-        Ok(Packet {
-            time_ns: interface.and_then(|interface| interface.nanoseconds(ticks)),
-            comment: comment(order, body, 20 + packet.data.len().next_multiple_of(4)),
-            ..packet
-        })
+        packet.time_ns = interface.nanoseconds(ticks);
+        let options = 20 + data.len().next_multiple_of(4);
+        if options < body.len() {
+            packet.comment = comment(order, body, options);
+        }
+        Ok(())
     }
 
-    fn simple_packet(&self, body: &[u8]) -> Result<Packet, ParseError> {
-        let interface = self.interfaces.first();
-        let wire_length = self.order.u32(body, 0);
-        let captured = interface.map_or(0, |interface| interface.captured(wire_length));
-        packet(interface, body, 4, captured, wire_length)
+    fn simple_packet(&self, body: &[u8], packet: &mut Packet) -> Result<(), ParseError> {
+        let (interface, wire_length) = (self.interface(0)?, self.order.u32(body, 0));
+        let data = packet_bytes(body, 4, interface.captured(wire_length))?;
+        packet.replace(interface.link_type, wire_length, data);
+        Ok(())
+    }
+
+    fn interface(&self, number: u32) -> Result<&Interface, ParseError> {
+        let interface = usize::try_from(number).ok().and_then(|n| self.interfaces.get(n));
+        interface.ok_or(Damaged("its interface is not described"))
     }
 }
 
@@ -115,25 +125,11 @@ fn parse_error(error: RawBlockParseError) -> ParseError {
     }
 }
 
-/// A packet whose bytes begin at `start` of the body. `captured` is its length in the file.
-fn packet(
-    interface: Option<&Interface>,
-    body: &[u8],
-    start: usize,
-    captured: u32,
-    wire_length: u32,
-) -> Result<Packet, ParseError> {
-    let interface = interface.ok_or(Damaged("its interface is not described"))?;
+/// The bytes of a packet that begins at `start` of the body. `captured` is its length in the file.
+fn packet_bytes(body: &[u8], start: usize, captured: u32) -> Result<&[u8], ParseError> {
     let length = usize::try_from(captured).unwrap_or(usize::MAX);
     let data = body.get(start..start.saturating_add(length));
-    let data = data.ok_or(Damaged("its packet is longer than the block"))?;
-    Ok(Packet {
-        link_type: interface.link_type,
-        wire_length: wire_length.max(captured),
-        data: data.to_vec(),
-        time_ns: None,
-        comment: None,
-    })
+    data.ok_or(Damaged("its packet is longer than the block"))
 }
 
 /// An interface description without its name, of which this reader has no use. Malformed options are ignored.

@@ -421,3 +421,31 @@ fn returns_each_packet_of_a_pipe_without_waiting_for_more() {
         assert_eq!(file.position(), whole.len() as u64);
     }
 }
+
+#[test]
+fn overwritten_packet_keeps_nothing_of_the_one_before() {
+    let order = ByteOrder::Little;
+    let commented = [words(order, &[0, 0, 5, 8, 8]), vec![9; 8], option(1, b"note")].concat();
+    let file = [
+        section(order),
+        interface(order, 1, 0),
+        block(order, ENHANCED_PACKET, &commented),
+        block(order, SIMPLE_PACKET, &[2, 0, 0, 0, 7, 7]),
+    ]
+    .concat();
+    let (mut reader, mut packet) = (PacketReader::open(&file[..]).unwrap(), Packet::default());
+    assert!(reader.read_packet(&mut packet).unwrap());
+    assert_eq!(
+        (packet.time_ns, packet.comment.as_deref()),
+        (Some(5000), Some("note"))
+    );
+    assert!(reader.read_packet(&mut packet).unwrap());
+    let simple = Packet {
+        link_type: 1,
+        wire_length: 2,
+        data: vec![7, 7],
+        ..Packet::default()
+    };
+    assert_eq!(packet, simple);
+    assert!(!reader.read_packet(&mut packet).unwrap());
+}
