@@ -33,7 +33,7 @@ pub(crate) use tunnel::{IP4_IN_IP, IP6_IN_IP, may_carry_packet, resembles_tunnel
 pub use tzsp::PORT as TZSP_PORT;
 pub(crate) use undecoded::has_undecoded_part;
 
-use crate::view::{ARP, FrameStart, IP4, IP6, Layers, Transport, UDP, be16, is_tag};
+use crate::view::{ARP, FrameStart, IP4, IP6, Layers, PAYLOAD, Transport, UDP, be16, is_tag};
 
 /// Most IP headers of one frame that are decoded. Tags and other headers between them do not count.
 pub const MAX_DEPTH: usize = 16;
@@ -87,9 +87,12 @@ impl<'a> Packets<'a> {
 
     /// The innermost IP packet, which is the one that analyzers report.
     #[must_use]
-    #[inline]
+    #[inline(always)]
     pub fn innermost_ip(self) -> Option<Packet<'a>> {
-        self.filter(Packet::is_ip).last()
+        match self.only_packet() {
+            Some(packet) => packet.is_ip().then_some(packet),
+            None => self.innermost_by_headers(),
+        }
     }
 
     /// The next packet. `visit` gets each header before it, with its offset in the frame.
@@ -107,13 +110,61 @@ impl<'a> Packets<'a> {
 impl<'a> Iterator for Packets<'a> {
     type Item = Packet<'a>;
 
-    #[inline]
+    #[inline(always)]
     fn next(&mut self) -> Option<Packet<'a>> {
-        self.next_visiting(|_, _, _| {})
+        self.pending?;
+        let Some(packet) = self.only_packet() else {
+            return self.next_by_headers();
+        };
+        self.pending = None;
+        Some(packet)
     }
 }
 
 impl<'a> Packets<'a> {
+    /// The packet of a usual frame, found without a walk over its headers: IP behind at most two VLAN tags, which is no
+    /// fragment and carries no further packet. `None` for any other frame, and once a packet was taken.
+    #[inline(always)]
+    fn only_packet(&self) -> Option<Packet<'a>> {
+        let is_at_start = matches!(self.pending, Some((Next::Header(Header::Ethernet), 0)));
+        let (frame, start) = (self.frame, FrameStart::of(self.frame).filter(|_| is_at_start)?);
+        let ip6 = match start.payload {
+            IP4 if !start.is_fragment() => false,
+            IP6 if !start.is_extended() => true,
+            _ => return None,
+        };
+        if resembles_tunnel(frame, &start, ip6, self.tunnel_port)
+            || mirror::resembles_carrier(frame, &start, ip6)
+        {
+            return None;
+        }
+        Some(Packet {
+            frame,
+            layers: Layers {
+                tags: 0,
+                ethertype: start.payload,
+                payload: PAYLOAD + start.tags,
+                extensions: None,
+                later_fragment: false,
+            },
+            own_link: Some(0),
+            link: Some(0),
+            carrier: None,
+        })
+    }
+
+    #[inline(never)]
+    fn next_by_headers(&mut self) -> Option<Packet<'a>> {
+        self.next_visiting(|_, _, _| {})
+    }
+
+    #[inline(never)]
+    fn innermost_by_headers(mut self) -> Option<Packet<'a>> {
+        std::iter::from_fn(|| self.next_by_headers())
+            .filter(Packet::is_ip)
+            .last()
+    }
+
     /// The next packet. `visit` gets each header before it, with its offset and what follows it.
     #[inline(always)]
     fn next_visiting(&mut self, mut visit: impl FnMut(Header, usize, Next)) -> Option<Packet<'a>> {

@@ -52,7 +52,7 @@ pub use flow::{Endpoint, Flow, Role, names_transport, protocol_name};
 pub use index::{IndexKey, KeyCondition};
 pub use program::Program;
 pub use selection::Selection;
-pub use trace::{Trace, TracedTest, trace};
+pub use trace::{Trace, TracedTest, Tracer};
 pub use unwrap::{MirroredFrame, TzspUnwrapper, Unwrapped};
 
 /// Longest filter text, in bytes.

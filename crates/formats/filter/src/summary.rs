@@ -60,14 +60,16 @@ pub fn decode(frame: &[u8]) -> DecodedPacket {
     }
 }
 
+#[inline(always)]
 fn of_ip(packet: &Packet<'_>) -> Option<DecodedPacket> {
     let (addresses, number) = (packet.addresses()?, packet.protocol()?);
     let ports = packet.ports().unwrap_or_default();
     let [from, to] = [0, 1].map(|side| (addresses[side], ports[side]));
+    let (low, high) = if from <= to { (from, to) } else { (to, from) };
     let key = FlowKey {
         protocol: number,
-        low: from.min(to),
-        high: from.max(to),
+        low,
+        high,
     };
     Some(DecodedPacket {
         protocol: known_name(number).map_or_else(|| format!("IP protocol {number}").into(), Cow::from),

@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 
 use crate::compile::{COMPILE_DEADLINE, ParsedFilter, program};
 use crate::decode::{self, Packet, Packets};
-use crate::expansion::Options;
+use crate::expansion::{Compiled, Options};
 use crate::interpreter::Instruction;
 use crate::program::Program;
 use crate::syntax_tree::{Polarity, Test, TestKind};
@@ -34,77 +34,90 @@ pub struct Trace {
     pub tests: Vec<TracedTest>,
 }
 
-/// Explains why a frame matches or not. Slow: compiles every test by itself.
-///
-/// # Errors
-/// See [`FilterError`].
-pub fn trace(text: &str, options: &Options, frame: &[u8], wire_length: u32) -> Result<Trace, FilterError> {
-    let compiled = compile_with(text, options)?;
-    let mirrored = compiled.expansion.erspan.then(|| decode::mirrored_frame(frame));
-    let is_kept_itself = compiled
-        .filter
-        .program()
-        .is_some_and(|program| program.accepts_carrier(frame, wire_length));
-    let Some(mirrored) = mirrored.flatten().filter(|_| !is_kept_itself) else {
-        return trace_itself(text, options, &compiled.filter, frame, wire_length);
-    };
-    let trace = trace_itself(text, options, &compiled.filter, mirrored, wire_length)?;
-    let carrier = describe(frame, Layers::of(frame), &[]);
-    let name = decode::mirror::locate(frame).map_or("", |(header, _)| header.name());
-    Ok(Trace {
-        headers: format!("{carrier}, {name} with {}", trace.headers),
-        ..trace
-    })
+/// A filter with each of its tests compiled by itself.
+pub struct Tracer {
+    compiled: Compiled,
+    options: Options,
+    tests: Vec<(String, Program)>,
 }
 
-/// Explains the result for a frame that is not seen as a carrier.
-fn trace_itself(
-    text: &str,
-    options: &Options,
-    filter: &Filter,
-    frame: &[u8],
-    wire_length: u32,
-) -> Result<Trace, FilterError> {
-    let outer = Layers::of(frame);
-    let is_hidden = |packet: &Packet<'_>| outer.is_some_and(|outer| outer.payload != packet.layers.payload);
-    let inner = Packets::of(frame)
-        .with_tunnel_port(options.tunnel_port)
-        .filter(|_| options.tunnels && !options.literal);
-    let inner: Vec<_> = inner.filter(is_hidden).collect();
-    let matched = (filter.program()).is_none_or(|program| program.matches_itself(frame, wire_length));
-    let inside = match (filter, &outer) {
-        (Filter::Program(program), Some(layers))
-            if program.accepts_outer(frame, layers, wire_length) != matched =>
-        {
-            inner
-                .iter()
-                .find(|inner| program.accepts_inner(inner, wire_length) == matched)
+impl Tracer {
+    /// Blocks, as [`compile_with`] does.
+    ///
+    /// # Errors
+    /// See [`FilterError`].
+    pub fn new(text: &str, options: &Options) -> Result<Self, FilterError> {
+        let (compiled, text, options) = (compile_with(text, options)?, text.to_owned(), *options);
+        let tests = match compiled.filter {
+            Filter::Everything => Vec::new(),
+            Filter::Program(_) => {
+                deadline::run_with_timeout(COMPILE_DEADLINE, move || tests(&text, options))?
+            }
+        };
+        Ok(Self {
+            compiled,
+            options,
+            tests,
+        })
+    }
+
+    /// Explains why a frame matches or not.
+    #[must_use]
+    pub fn trace(&self, frame: &[u8], wire_length: u32) -> Trace {
+        let mirrored = self
+            .compiled
+            .expansion
+            .erspan
+            .then(|| decode::mirrored_frame(frame));
+        let program = self.compiled.filter.program();
+        let is_kept_itself = program.is_some_and(|program| program.accepts_carrier(frame, wire_length));
+        let Some(mirrored) = mirrored.flatten().filter(|_| !is_kept_itself) else {
+            return self.trace_itself(frame, wire_length);
+        };
+        let trace = self.trace_itself(mirrored, wire_length);
+        let carrier = describe(frame, Layers::of(frame), &[]);
+        let name = decode::mirror::locate(frame).map_or("", |(header, _)| header.name());
+        Trace {
+            headers: format!("{carrier}, {name} with {}", trace.headers),
+            ..trace
         }
-        _ => None,
-    };
-    let programs = match filter {
-        Filter::Everything => Vec::new(),
-        Filter::Program(_) => {
-            let (text, options) = (text.to_owned(), *options);
-            deadline::run_with_timeout(COMPILE_DEADLINE, move || tests(&text, options))?
+    }
+
+    /// Explains the result for a frame that is not seen as a carrier.
+    fn trace_itself(&self, frame: &[u8], wire_length: u32) -> Trace {
+        let (options, filter, outer) = (self.options, &self.compiled.filter, Layers::of(frame));
+        let is_hidden =
+            |packet: &Packet<'_>| outer.is_some_and(|outer| outer.payload != packet.layers.payload);
+        let inner = Packets::of(frame)
+            .with_tunnel_port(options.tunnel_port)
+            .filter(|_| options.tunnels && !options.literal);
+        let inner: Vec<_> = inner.filter(is_hidden).collect();
+        let matched = (filter.program()).is_none_or(|program| program.matches_itself(frame, wire_length));
+        let inside = match (filter, &outer) {
+            (Filter::Program(program), Some(layers))
+                if program.accepts_outer(frame, layers, wire_length) != matched =>
+            {
+                inner
+                    .iter()
+                    .find(|inner| program.accepts_inner(inner, wire_length) == matched)
+            }
+            _ => None,
+        };
+        let holds = |program: &Program| match (&inside, &outer) {
+            (Some(inner), _) => program.accepts_inner(inner, wire_length),
+            (None, Some(layers)) => program.accepts_outer(frame, layers, wire_length),
+            (None, None) => program.matches_itself(frame, wire_length),
+        };
+        let tests = self.tests.iter().map(|(text, program)| TracedTest {
+            text: text.clone(),
+            holds: holds(program),
+        });
+        Trace {
+            matched,
+            headers: describe(frame, outer, &inner),
+            tests: tests.collect(),
         }
-    };
-    let holds = |program: &Program| match (&inside, &outer) {
-        (Some(inner), _) => program.accepts_inner(inner, wire_length),
-        (None, Some(layers)) => program.accepts_outer(frame, layers, wire_length),
-        (None, None) => program.matches_itself(frame, wire_length),
-    };
-    Ok(Trace {
-        matched,
-        headers: describe(frame, outer, &inner),
-        tests: programs
-            .into_iter()
-            .map(|(text, program)| TracedTest {
-                text,
-                holds: holds(&program),
-            })
-            .collect(),
-    })
+    }
 }
 
 /// Compiles each test as a filter of its own, with the same headers skipped as for the whole filter.

@@ -166,6 +166,7 @@ pub(crate) struct Transport {
 
 impl Layers {
     /// Finds the layers of a frame.
+    #[inline]
     pub(crate) fn of(frame: &[u8]) -> Option<Self> {
         let mut tags = 0;
         let mut ethertype = be16(frame, ETHERTYPE)?;

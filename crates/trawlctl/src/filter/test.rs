@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 use trawl_decompress::Decompressor;
-use trawl_filter::{Selection, Trace};
+use trawl_filter::{Selection, Trace, Tracer};
 use trawl_pcapng::{Packet, PacketReader, ReadError};
 use trawl_view::link;
 
@@ -37,12 +37,16 @@ pub fn test(args: &TestArgs) -> Result<(), Failure> {
     let mut untested = Untested::new(&compiled.normalized);
     let mut filter = Selection::from(compiled.filter.clone());
     let mut near_misses = NearMisses::new(&args.expression, options)?;
+    let tracer = (args.limit > 0).then(|| Tracer::new(&args.expression, &options));
+    let tracer = tracer
+        .transpose()
+        .map_err(|error| Failure::new(error.to_string()))?;
+    let mut packet = Packet::default();
     let end = loop {
-        let packet = match file.next_packet() {
-            Ok(Some(packet)) => packet,
-            Ok(None) => break None,
-            Err(error) => break Some(error),
-        };
+        match file.read_packet(&mut packet) {
+            Ok(true) => {}
+            end => break end.err(),
+        }
         packets += 1;
         let frame = untested.frame_of(&packet);
         let is_kept = frame
@@ -52,16 +56,11 @@ pub fn test(args: &TestArgs) -> Result<(), Failure> {
         if let Some(frame) = frame.as_deref().filter(|_| !is_kept) {
             near_misses.add(&packet, frame);
         }
-        if packets <= args.limit {
-            let trace = frame
-                .map(|frame| trawl_filter::trace(&args.expression, &options, &frame, packet.wire_length));
-            let trace = trace
-                .transpose()
-                .map_err(|error| Failure::new(error.to_string()))?;
+        if let Some(tracer) = tracer.as_ref().filter(|_| packets <= args.limit) {
             // A later fragment of a tunnel is kept for the sake of an earlier frame.
-            let trace = trace.map(|trace| Trace {
+            let trace = frame.map(|frame| Trace {
                 matched: is_kept,
-                ..trace
+                ..tracer.trace(&frame, packet.wire_length)
             });
             match args.output {
                 Some(_) => shown.push(entry(packets, &packet, trace.as_ref())),

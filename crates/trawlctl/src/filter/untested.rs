@@ -21,7 +21,15 @@ impl Untested {
     }
 
     /// The Ethernet frame on which to test the filter. Counts a packet that has none.
+    #[inline(always)]
     pub fn frame_of<'a>(&mut self, packet: &'a Packet) -> Option<Cow<'a, [u8]>> {
+        match packet.link_type {
+            link::ETHERNET => Some(Cow::Borrowed(&packet.data)),
+            _ => self.translate(packet),
+        }
+    }
+
+    fn translate<'a>(&mut self, packet: &'a Packet) -> Option<Cow<'a, [u8]>> {
         match link::to_ethernet(packet.link_type, &packet.data) {
             Some(frame) if frame.has_addresses || !self.needs_ethernet_header => return Some(frame.bytes),
             Some(_) => self.without_header.add(packet.link_type),

@@ -33,12 +33,21 @@ impl fmt::Display for Problem {
 /// The first problem of an Ethernet frame. `wire_length` is its length on the wire, of which `frame` may be the beginning.
 #[must_use]
 pub fn problem(frame: &[u8], wire_length: u32) -> Option<Problem> {
+    let limit = (wire_length as usize).max(frame.len());
+    match Packets::of(frame).only_packet() {
+        Some(packet) => check(&packet, limit).err(),
+        None => problem_by_headers(frame, limit),
+    }
+}
+
+/// `limit` is the offset at which the outermost packet must have ended.
+#[inline(never)]
+pub(super) fn problem_by_headers(frame: &[u8], mut limit: usize) -> Option<Problem> {
     if tzsp::content(frame) == Some(Content::Undecodable) {
         return Some(Problem::Tzsp);
     }
     let mut packets = Packets::of(frame);
-    let mut limit = (wire_length as usize).max(frame.len());
-    for packet in &mut packets {
+    while let Some(packet) = packets.next_by_headers() {
         if let Err(problem) = check(&packet, limit) {
             return Some(problem);
         }
@@ -86,6 +95,7 @@ pub fn is_sliced(frame: &[u8], wire_length: u32) -> bool {
 }
 
 /// `limit` is the offset at which the packet must have ended.
+#[inline(always)]
 fn check(packet: &Packet<'_>, limit: usize) -> Result<(), Problem> {
     let (version, fixed_bytes) = match packet.ethertype() {
         IP4 => (4, 20),

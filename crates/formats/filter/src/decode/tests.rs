@@ -6,6 +6,7 @@ mod mirrors;
 mod negations;
 mod ports;
 mod tunnels;
+mod usual_frames;
 mod variants;
 
 use std::net::SocketAddr;

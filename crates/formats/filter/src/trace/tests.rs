@@ -1,7 +1,7 @@
 //! Explanations of single frames.
 
 use crate::test_support::{Fragment, Shape, gre, matrix};
-use crate::{Options, Trace, trace};
+use crate::{Options, Trace, Tracer};
 
 const BOTH: &str = "host 10.0.0.50 and host 192.168.1.100";
 
@@ -11,7 +11,9 @@ fn traced(text: &str, tunnels: bool, frame: &[u8]) -> Trace {
         tunnels,
         tunnel_port: None,
     };
-    trace(text, &options, frame, frame.len() as u32).unwrap()
+    Tracer::new(text, &options)
+        .unwrap()
+        .trace(frame, frame.len() as u32)
 }
 
 fn held(trace: &Trace) -> Vec<bool> {

@@ -3,7 +3,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use trawl_filter::{FilterError, MAX_FILTER_BYTES, Options, compile_with, lexer, trace};
+use trawl_filter::{FilterError, MAX_FILTER_BYTES, Options, Tracer, compile_with, lexer};
 
 fuzz_target!(|input: &[u8]| {
     let (text, frame) = match input.iter().position(|b| *b == b'\n') {
@@ -39,8 +39,8 @@ fuzz_target!(|input: &[u8]| {
                     Err(e) => panic!("{e}"),
                 }
             }
-            match trace(text, &options, frame, length) {
-                Ok(traced) => assert_eq!(traced.matched, matched),
+            match Tracer::new(text, &options) {
+                Ok(tracer) => assert_eq!(tracer.trace(frame, length).matched, matched),
                 Err(FilterError::TooSlow | FilterError::Internal(_)) => {}
                 Err(e) => panic!("{e}"),
             }

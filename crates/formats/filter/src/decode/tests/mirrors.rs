@@ -52,7 +52,10 @@ fn tunnel_filter_keeps_only_carriers_whose_address_it_names() {
         ] {
             assert_eq!(verdicts(&inside(text), &frames), [is_kept; 8], "{text}");
             assert_eq!(
-                crate::trace(text, &INSIDE, &frames[0], 100).unwrap().matched,
+                crate::Tracer::new(text, &INSIDE)
+                    .unwrap()
+                    .trace(&frames[0], 100)
+                    .matched,
                 is_kept
             );
         }

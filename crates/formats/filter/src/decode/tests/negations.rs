@@ -14,7 +14,9 @@ fn assert_kept(nesting: &[Encapsulation], cases: &[(&str, bool)]) {
             [is_kept; 8],
             "{text} in {nesting:?}"
         );
-        let trace = crate::trace(text, &Options::default(), &frames[0], 100).unwrap();
+        let trace = crate::Tracer::new(text, &Options::default())
+            .unwrap()
+            .trace(&frames[0], 100);
         assert_eq!(trace.matched, is_kept);
     }
 }
