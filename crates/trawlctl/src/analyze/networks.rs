@@ -104,10 +104,11 @@ impl Addresses {
         if to.is_multicast() {
             return;
         }
-        self.may_cross |= networks.exact.as_ref().is_none_or(|exact| {
-            let crosses = |home, external| exact.is_home(home) && exact.is_external(external);
-            crosses(from, to) || crosses(to, from)
-        });
+        self.may_cross = self.may_cross
+            || networks.exact.as_ref().is_none_or(|exact| {
+                let crosses = |home, external| exact.is_home(home) && exact.is_external(external);
+                crosses(from, to) || crosses(to, from)
+            });
         if self.unicast_packets.trailing_zeros() >= self.halvings {
             self.samples.push([from, to]);
         }

@@ -3,16 +3,16 @@
 //! Suricata reads files with libpcap, which knows no compression and stops at the first interface of a pcapng file
 //! whose link type or snaplen differs from the others. Suricata itself decodes few link types, and no TZSP.
 
-use std::collections::HashMap;
 use std::fs::File;
 use std::io::{self, BufWriter, Read, Seek};
 
+use ahash::HashMap;
 use trawl_analyzer::replay::packets::{Replay, Replayed, SharedGaps};
 use trawl_decompress::Decompressor;
 use trawl_filter::decode::unknown_tunnel_port;
 use trawl_inspection::Frame;
 use trawl_inspection::gaps::Gaps;
-use trawl_pcapng::{PacketReader, ReadError};
+use trawl_pcapng::{Packet, PacketReader, ReadError};
 use trawl_view::UnknownEtherTypes;
 use trawl_view::flow::{self, FlowKey};
 use trawl_view::link::{self, LinkCounts};
@@ -25,6 +25,7 @@ use trawl_client::search::describe::visible;
 /// Bounds the memory for the directions of connections.
 const MAX_CONNECTIONS: usize = 500_000;
 const TCP: u8 = 6;
+const WRITE_BYTES: usize = 256 << 10;
 /// Follows a number of packets in a warning.
 pub const UNDATED: &str =
     "without a time between 1970 and 2554, and so with the time of the packet before, or of 1970";
@@ -117,13 +118,13 @@ fn write_pcapng(
     networks: &Networks,
 ) -> io::Result<(File, PacketSummary)> {
     let (mut summary, gaps, mut stamp_ns) = (PacketSummary::default(), SharedGaps::default(), 0);
-    let mut replay = Replay::new(BufWriter::new(file), gaps.clone())?;
+    let mut replay = Replay::new(BufWriter::with_capacity(WRITE_BYTES, file), gaps.clone())?;
+    let mut packet = Packet::default();
     summary.damage = loop {
-        let packet = match reader.next_packet() {
-            Ok(Some(packet)) => packet,
-            Ok(None) => break None,
-            Err(error) => break Some(error.to_string()),
-        };
+        match reader.read_packet(&mut packet) {
+            Ok(true) => {}
+            end => break end.err().map(|error| error.to_string()),
+        }
         let Some(frame) = link::to_ethernet(packet.link_type, &packet.data) else {
             summary.packets += 1;
             summary.untranslated.add(packet.link_type);

@@ -9,7 +9,7 @@ use trawl_client::progress::Meter;
 use trawl_client::search::describe::visible;
 use trawl_client::search::files::{Content, Packets, Report, Span, extend};
 use trawl_decompress::Decompressor;
-use trawl_pcapng::{PacketReader, ReadError};
+use trawl_pcapng::{Packet, PacketReader, ReadError};
 use trawl_view::link::{self, LinkCounts};
 use trawl_view::table::counted;
 use trawl_view::{Caveats, LoadedManifest, SignatureCheck, View, header_comments};
@@ -107,7 +107,8 @@ pub fn check_end(packets: &Packets, damage: Option<String>) -> Result<(), Failur
 impl Survey {
     fn read(&mut self, file: impl Read) -> Result<(), ReadError> {
         let mut reader = PacketReader::open(Decompressor::new(file)?)?;
-        while let Some(packet) = reader.next_packet()? {
+        let mut packet = Packet::default();
+        while reader.read_packet(&mut packet)? {
             self.packets += 1;
             if link::to_ethernet(packet.link_type, &packet.data).is_none() {
                 self.undecoded.add(packet.link_type);

@@ -77,8 +77,9 @@ pub fn each_packet_counting(
     let mut reader = PacketReader::open(Decompressor::new(capture.reader())?)?;
     let (mut checksums, mut fragments) = (Checksums::default(), Fragments::default());
     let (mut number, mut state) = (0, ControlFlow::Continue(()));
+    let mut packet = trawl_pcapng::Packet::default();
     let result = loop {
-        let next = reader.next_packet();
+        let next = reader.read_packet(&mut packet);
         let mut delivered = 0;
         let mut deliver = |checked: trawl_inspection::Frame<'_>,
                            (frame, is_counted): (Frame<'static>, bool)| {
@@ -88,14 +89,11 @@ pub fn each_packet_counting(
                 state = fragments.push(Frame { bytes, ..frame }, visit);
             }
         };
-        let packet = match next {
-            Ok(Some(packet)) => packet,
-            end => {
-                checksums.expire(u64::MAX, deliver);
-                *left_out -= delivered;
-                break end.map(drop);
-            }
-        };
+        if !matches!(next, Ok(true)) {
+            checksums.expire(u64::MAX, deliver);
+            *left_out -= delivered;
+            break next.map(drop);
+        }
         number += 1;
         let Some(ethernet) = to_ethernet(packet.link_type, &packet.data) else {
             continue;

@@ -35,13 +35,19 @@ pub struct Packet<'a> {
 }
 
 impl<'a> Packet<'a> {
+    #[inline]
     pub fn new(frame: Frame<'a>, ip: decode::Packet<'a>) -> Option<Self> {
         let (addresses, ports) = (ip.addresses()?, ip.ports().unwrap_or_default());
         let [sender, receiver] = [0, 1].map(|end| (addresses[end].to_canonical(), ports[end]));
+        let (low, high) = if sender <= receiver {
+            (sender, receiver)
+        } else {
+            (receiver, sender)
+        };
         let flow = FlowKey {
             protocol: ip.protocol()?,
-            low: sender.min(receiver),
-            high: sender.max(receiver),
+            low,
+            high,
         };
         Some(Self {
             frame,

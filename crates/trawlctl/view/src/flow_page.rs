@@ -5,14 +5,13 @@
 //! address: the first packet of a flow already shows whether the flow can be on the page.
 
 use std::collections::BTreeMap;
-use std::io::{BufReader, Read};
+use std::io::Read;
 
 use trawl_decompress::Decompressor;
-use trawl_pcapng::{PacketReader, ReadError};
+use trawl_pcapng::{Packet, PacketReader, ReadError};
 
 use crate::flow::{self, FlowKey, Vlans};
 use crate::flows::Flow;
-use crate::view::READ_SIZE;
 use crate::{FlowTable, View, link};
 
 /// What tells one flow of a file from the others.
@@ -72,15 +71,14 @@ impl FlowPage {
         after: Option<FlowId>,
         size: usize,
     ) -> Result<Self, ReadError> {
-        let mut packets =
-            PacketReader::open(BufReader::with_capacity(READ_SIZE, Decompressor::new(source)?))?;
+        let (mut packets, mut packet) = (PacketReader::open(Decompressor::new(source)?)?, Packet::default());
         // One flow beyond the page shows that there are more.
         let (mut first, mut start_ns) = (BTreeMap::<FlowId, Flow>::new(), None);
         let damage = loop {
-            let packet = match packets.next_packet() {
-                Ok(Some(packet)) => packet,
+            match packets.read_packet(&mut packet) {
+                Ok(true) => {}
                 end => break end.err(),
-            };
+            }
             start_ns = start_ns.into_iter().chain(packet.time_ns).min();
             let Some(frame) = link::to_ethernet(packet.link_type, &packet.data) else {
                 continue;

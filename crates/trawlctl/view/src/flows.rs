@@ -1,11 +1,14 @@
 //! The largest flows, in bounded memory.
 
-use std::collections::HashMap;
+use indexmap::IndexMap;
 
 use crate::flow::{Endpoint, FlowKey, Vlans};
 
 /// Most flows in memory: about 12 MiB.
 const MOST: usize = 65_536;
+
+/// Keeps its entries side by side, so that a file of many new flows does not miss the CPU's caches for each.
+type Table = IndexMap<(FlowKey, Vlans), Flow, ahash::RandomState>;
 
 /// Packets and bytes on the wire.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -64,7 +67,7 @@ impl Flow {
 /// All flows. When the table is full, the smaller half is merged into one sum.
 #[derive(Debug)]
 pub struct Flows {
-    table: HashMap<(FlowKey, Vlans), Flow>,
+    table: Table,
     most: usize,
     rest: Count,
     /// Most bytes of one flow in the sum.
@@ -80,7 +83,7 @@ impl Default for Flows {
 impl Flows {
     fn bounded(most: usize) -> Self {
         Self {
-            table: HashMap::new(),
+            table: Table::default(),
             most,
             rest: Count::default(),
             uncertain: 0,
@@ -132,7 +135,7 @@ impl Flows {
     }
 
     /// Every flow; `None` when there were too many to keep.
-    pub fn all(&self) -> Option<&HashMap<(FlowKey, Vlans), Flow>> {
+    pub fn all(&self) -> Option<&Table> {
         self.number().map(|_| &self.table)
     }
 

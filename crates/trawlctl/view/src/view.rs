@@ -2,7 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::fmt;
-use std::io::{self, BufReader, ErrorKind, Read};
+use std::io::{self, ErrorKind, Read};
 use std::path::PathBuf;
 
 use trawl_artifact::annex::{Annex, AnnexError};
@@ -10,14 +10,11 @@ use trawl_artifact::manifest::Manifest;
 use trawl_artifact::verify::compare;
 use trawl_artifact::{Measured, Verifier};
 use trawl_decompress::{Compression, Decompressor};
-use trawl_pcapng::{PacketReader, ReadError};
+use trawl_pcapng::{Packet, PacketReader, ReadError};
 
 use crate::claims::{self, FrameHeaders, Unproved};
 use crate::tally::Tally;
 use crate::{Count, Slices};
-
-/// Bytes that are read at once.
-pub(crate) const READ_SIZE: usize = 256 * 1024;
 
 /// A manifest with the state of its signature.
 #[derive(Clone, Debug)]
@@ -114,8 +111,7 @@ impl View {
             stored.take();
         }
         let mut verifier = Verifier::new();
-        let mut content =
-            BufReader::with_capacity(READ_SIZE, Inspected(content, |bytes: &[u8]| verifier.push(bytes)));
+        let mut content = Inspected(content, |bytes: &[u8]| verifier.push(bytes));
         let of_archive = claim
             .as_ref()
             .map(|claim| &claim.manifest)
@@ -250,16 +246,16 @@ struct Contents {
 
 fn read_packets(content: impl Read, mut frames: Option<&mut FrameHeaders>) -> Result<Contents, ReadError> {
     let (mut packets, mut tally) = (PacketReader::open(content)?, Tally::default());
+    let mut packet = Packet::default();
     let broken = loop {
-        match packets.next_packet() {
-            Ok(Some(packet)) => {
+        match packets.read_packet(&mut packet) {
+            Ok(true) => {
                 tally.add(&packet);
                 if let Some(frames) = frames.as_mut().filter(|_| !packet.is_context()) {
                     frames.add(&packet);
                 }
             }
-            Ok(None) => break None,
-            Err(error) => break Some(error),
+            end => break end.err(),
         }
     };
     Ok(Contents {

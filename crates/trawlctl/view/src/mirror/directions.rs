@@ -3,9 +3,10 @@
 //! Many flows have no answer at all, such as syslog, scans and retransmissions to a dead host. So a TCP connection counts
 //! only when its visible side proves that the other side has sent packets.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::fmt;
 
+use ahash::HashMap;
 use trawl_filter::Tcp;
 
 use crate::flow::{Endpoint, FlowKey};

@@ -4,7 +4,7 @@
 //! makes one or two further copies of many different packets at once.
 
 use std::fmt;
-use std::hash::{DefaultHasher, Hasher};
+use std::hash::{BuildHasher, Hasher};
 
 use trawl_filter::decode::{Packet, mirrored_frame};
 
@@ -105,8 +105,9 @@ fn hash_without_ttl(ip: &[u8]) -> Option<u64> {
     ]))
 }
 
+/// Has no random seed, so that every view of a file counts the same copies.
 fn hash(parts: &[&[u8]]) -> u64 {
-    let mut hasher = DefaultHasher::new();
+    let mut hasher = ahash::RandomState::with_seeds(0, 0, 0, 0).build_hasher();
     parts.iter().for_each(|part| hasher.write(part));
     hasher.finish()
 }
