@@ -72,6 +72,9 @@ fn checksum(content: &[u8], offset: i64) -> [u8; 4] {
 }
 
 fn register() -> Open {
+    // Counting memory takes a global lock for each allocation.
+    // SAFETY: this option takes one `int`. Every connection waits for this function, so no other thread uses SQLite yet.
+    unsafe { ffi::sqlite3_config(ffi::SQLITE_CONFIG_MEMSTATUS, 0) };
     // SAFETY: SQLite's layer for Unix lives as long as the process. The copy is leaked, so SQLite may keep and link it.
     unsafe {
         let unix = *ffi::sqlite3_vfs_find(UNIX.as_ptr())

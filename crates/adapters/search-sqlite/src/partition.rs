@@ -170,6 +170,8 @@ impl Partition {
         let open = || {
             let connection = checksums::open(&self.path, access | OpenFlags::SQLITE_OPEN_NO_MUTEX)?;
             connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)?;
+            // SQLite would otherwise compile a statement anew for each bound range, also those that FTS5 runs for each term.
+            connection.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true)?;
             connection.busy_timeout(BUSY_TIMEOUT)?;
             let version = connection.query_row("PRAGMA user_version", [], |row| row.get(0))?;
             Ok((connection, version))

@@ -154,7 +154,9 @@ fn occurring(scan: &mut Scan, filter: &Predicate, key: Key, listed: &Listed) -> 
                 stop_if(missing.is_empty() || is_busy(tested))
             })?;
         }
-        let left = Vec::from_iter(missing.iter().filter(|_| is_busy(tested)).cloned());
+        let mut left = Vec::from_iter(missing.iter().filter(|_| is_busy(tested)).cloned());
+        // Neighbouring addresses share the pages of the index.
+        left.sort_by_cached_key(Value::to_string);
         for values in left.chunks(VALUES_PER_LOOKUP) {
             let with_them =
                 Predicate::any(fields.iter().map(|field| Predicate::OneOf(*field, values.into())));

@@ -5,7 +5,7 @@
 use std::net::IpAddr;
 
 use trawl_search::filter::{Id, Name, Network};
-use trawl_search::plan::{Field, Hint, Mention, Predicate, Row, Value, indicators, mentions};
+use trawl_search::plan::{Detail, Field, Hint, Mention, Predicate, Row, Value, indicators, mentions};
 
 /// The fields with one term for their value.
 const INDEXED: [Field; 8] = [
@@ -148,6 +148,10 @@ impl Candidates {
         Self::Terms(term)
     }
 
+    fn mentioning(address: IpAddr) -> Self {
+        Self::term(|term| push_mentioned(term, address))
+    }
+
     pub fn in_all(parts: impl IntoIterator<Item = Self>) -> Self {
         Self::combine(parts, " AND", Self::All, Self::None)
     }
@@ -209,21 +213,31 @@ impl Lookup {
             Predicate::Details(pattern) => match pattern.detail.hint() {
                 Some(Hint::Word(word)) => Candidates::term(|term| push_text(term, 'h', &word)),
                 Some(Hint::PathStart(path)) if path.len() > 1 => self.prefix(|term| push_path(term, &path)),
-                Some(Hint::Address(address)) => Candidates::term(|term| push_mentioned(term, address)),
+                Some(Hint::Address(address)) => Candidates::mentioning(address),
                 Some(Hint::Domains(domains)) => Candidates::in_any(
                     domains
                         .into_iter()
                         .map(|domain| self.candidates(&Predicate::NameOrBelow(domain))),
                 ),
-                _ => Candidates::All,
+                _ => match &pattern.detail {
+                    Detail::Addresses(all) if self.pays_for(all.len()) => {
+                        Candidates::in_any(all.iter().copied().map(Candidates::mentioning))
+                    }
+                    _ => Candidates::All,
+                },
             },
             _ => Candidates::All,
         }
     }
 
+    /// Whether looking up this number of terms is faster than testing the rows.
+    fn pays_for(&self, terms: usize) -> bool {
+        terms as i64 <= self.rows / ROWS_PER_TERM
+    }
+
     fn values<'a>(&self, field: Field, values: impl ExactSizeIterator<Item = &'a Value<'a>>) -> Candidates {
         let is_indexed = INDEXED.contains(&field) || field == Field::Name;
-        if !is_indexed || values.len() as i64 > self.rows / ROWS_PER_TERM {
+        if !is_indexed || !self.pays_for(values.len()) {
             return Candidates::All;
         }
         Candidates::in_any(values.map(|value| match value.text() {

@@ -10,7 +10,7 @@ use trawl_fixtures::observations::{CLIENT, SERVER, observation};
 use trawl_investigation::Search;
 use trawl_search::Filter;
 use trawl_search::answer::Records;
-use trawl_search::plan::{Field, Grouping, Key, Measure, Order, Plan, Predicate, RowStore, Shape};
+use trawl_search::plan::{Detail, Field, Grouping, Key, Measure, Order, Plan, Predicate, RowStore, Shape};
 
 use super::*;
 
@@ -173,6 +173,31 @@ async fn timeline_of_a_busy_host_knows_names_of_every_file() {
         );
         assert_eq!(marks, [(false, false), (false, false), (true, false)]);
     }
+}
+
+#[tokio::test]
+async fn index_finds_the_answers_with_any_of_several_addresses() {
+    let (directory, mut writer) = days(0, 0);
+    for id in 0..200_u8 {
+        let answers = [
+            format!("192.0.2.{id}"),
+            format!("2001:0db8:0000:0000:0000:0000:0000:{id:04x}"),
+        ];
+        let details = json!({"dns": {"query": "a.example", "response_code": "NOERROR", "answers": answers}});
+        writer.add(&serde_json::from_value(observation(id.into(), at(id.into()), details)).unwrap());
+    }
+    writer.commit(b"", at(200)).unwrap();
+    let wanted = ["192.0.2.7", "2001:db8::9", "192.0.2.250"].map(|address| address.parse().unwrap());
+    let filter = Predicate::mentioning([Detail::Addresses(wanted.into())]);
+    let shape = Shape::Records {
+        order: Order::Oldest,
+        limit: 10,
+    };
+    let rows = run(directory.path(), filter, shape).await.unwrap().rows;
+    let ids = rows
+        .iter()
+        .map(|row| u128::from_str_radix(&row["id"], 16).unwrap());
+    assert_eq!(Vec::from_iter(ids), [7, 9]);
 }
 
 #[tokio::test]
