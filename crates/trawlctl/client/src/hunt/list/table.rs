@@ -1,5 +1,7 @@
 //! Reads the columns of indicators of a table, so that its links to sources and its comments are not hunted for.
 
+use std::io::{Cursor, SeekFrom};
+
 use super::List;
 use super::words::{NO_INDICATOR, is_indicator, read_line, read_text, read_typed};
 
@@ -13,10 +15,40 @@ const OTHER_WORDS: &str =
 const OTHER_COLUMN: &str = "an indicator in a column that is not searched; name that column \"indicator\"";
 const TYPE_COLUMNS: [&str; 4] = ["type", "indicator type", "ioc type", "observable type"];
 
-fn reader(text: &str, delimiter: u8) -> csv::Reader<&[u8]> {
-    let mut builder = csv::ReaderBuilder::new();
-    builder.delimiter(delimiter).has_headers(false).flexible(true);
-    builder.from_reader(text.as_bytes())
+/// Parses lines of CSV, each as a file of its own. Making a reader takes as long as parsing a hundred lines.
+struct LineParser {
+    reader: csv::Reader<Cursor<String>>,
+    delimiter: char,
+}
+
+impl LineParser {
+    fn new(delimiter: u8) -> Self {
+        let mut builder = csv::ReaderBuilder::new();
+        builder.delimiter(delimiter).has_headers(false).flexible(true);
+        Self {
+            reader: builder.from_reader(Cursor::default()),
+            delimiter: delimiter.into(),
+        }
+    }
+
+    fn parse(&mut self, line: &str) -> Option<Vec<String>> {
+        line.clone_into(self.reader.get_mut().get_mut());
+        self.reader
+            .seek_raw(SeekFrom::Start(0), csv::Position::new())
+            .ok()?;
+        let row = self.reader.records().next()?.ok()?;
+        Some(row.iter().map(String::from).collect())
+    }
+
+    /// Takes quotes for text if one is stray, or if none encloses a delimiter.
+    fn split(&mut self, line: &str) -> Vec<String> {
+        let (delimiter, is_paired) = (self.delimiter, |text: &str| text.matches('"').count() % 2 == 0);
+        let quoted = (is_paired(line) && !line.split(delimiter).all(is_paired))
+            .then(|| self.parse(&line.replace(&format!("{delimiter} \""), &format!("{delimiter}\""))));
+        quoted
+            .flatten()
+            .unwrap_or_else(|| line.split(delimiter).map(String::from).collect())
+    }
 }
 
 /// In lower case, with single spaces between its words.
@@ -55,9 +87,9 @@ fn header(line: &str) -> Option<(u8, Vec<String>)> {
     let delimiter = [b';', b',', b'\t']
         .into_iter()
         .max_by_key(|own| line.bytes().filter(|byte| byte == own).count())?;
-    let cells = reader(line, delimiter).records().next()?.ok()?;
-    let names = Vec::from_iter(cells.iter().map(column_name));
-    let is_name = |cell: &str| cell.len() <= 31 && !cell.replace("meta.", "").contains(['.', ':']);
+    let cells = LineParser::new(delimiter).parse(line)?;
+    let names = Vec::from_iter(cells.iter().map(|cell| column_name(cell)));
+    let is_name = |cell: &String| cell.len() <= 31 && !cell.replace("meta.", "").contains(['.', ':']);
     (names.len() > 1 && cells.iter().all(is_name) && names.iter().any(|name| has_indicators(name)))
         .then_some((delimiter, names))
 }
@@ -76,7 +108,7 @@ pub fn read(text: &str, list: &mut List) -> bool {
     let found = (0..lines.len().min(preamble + 1)).rev().find_map(|place| {
         let (delimiter, names) = header(lines[place])?;
         let row = lines.get(preamble.max(place + 1))?;
-        let cells = reader(row, delimiter).records().next()?.ok()?.len();
+        let cells = LineParser::new(delimiter).parse(row)?.len();
         (cells >= names.len() || (place == preamble && cells > 1)).then_some((place, delimiter, names))
     });
     let Some((place, delimiter, names)) = found else {
@@ -97,6 +129,7 @@ pub fn read(text: &str, list: &mut List) -> bool {
     {
         read_text(title, number, list);
     }
+    let mut parser = LineParser::new(delimiter);
     // Each line is a row of its own, so that a stray quote cannot swallow the later ones.
     for (line, number) in text
         .lines()
@@ -104,8 +137,7 @@ pub fn read(text: &str, list: &mut List) -> bool {
         .skip(place + 1)
         .filter(|(line, _)| !is_preamble(line))
     {
-        let has_quotes = line.matches('"').count() % 2 == 0;
-        let row = split(line, delimiter, has_quotes);
+        let row = parser.split(line);
         if row.len() == 1 {
             read_line(line, number, list);
             continue;
@@ -132,18 +164,4 @@ pub fn read(text: &str, list: &mut List) -> bool {
         }
     }
     true
-}
-
-/// Making a reader takes far longer than splitting a line, so only a line with quotes gets one.
-fn split(line: &str, delimiter: u8, has_quotes: bool) -> Vec<String> {
-    let plain = Vec::from_iter(line.split(char::from(delimiter)).map(String::from));
-    if !has_quotes || plain.iter().all(|cell| cell.matches('"').count() % 2 == 0) {
-        return plain;
-    }
-    let line = line.replace(
-        &format!("{} \"", char::from(delimiter)),
-        &format!("{}\"", char::from(delimiter)),
-    );
-    let row = reader(&line, delimiter).records().next().and_then(Result::ok);
-    row.map_or(plain, |row| row.iter().map(String::from).collect())
 }

@@ -180,3 +180,16 @@ fn file_without_indicators_or_with_too_many_is_refused() {
     }
     assert_eq!(read("[\"a.example\", \"192.0.2.7\"]").0, "a.example 192.0.2.7");
 }
+
+#[test]
+fn quoted_row_does_not_affect_the_next_one() {
+    // The third row ends inside a quoted cell, and the second is longer than a reader's buffer.
+    let text = format!(
+        "tags,indicator\n\"a,b\",a.example\n\"{},\",b.example\nx\"y,c.example,\"open\n\"c,d\",d.example\n",
+        "long ".repeat(4000)
+    );
+    assert_eq!(
+        read(&text),
+        ("a.example b.example c.example d.example".into(), Vec::new())
+    );
+}
