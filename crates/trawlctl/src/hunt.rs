@@ -9,7 +9,7 @@ use trawl_client::cli::{ClusterArgs, HuntArgs};
 use trawl_client::hunt::list::List;
 use trawl_client::hunt::{Summary, command};
 
-use crate::import;
+use crate::import::{self, Notes};
 use file::FileHunter;
 
 /// Fails unless all was searched.
@@ -51,7 +51,7 @@ pub async fn run(cluster_args: &ClusterArgs, mut args: HuntArgs) -> Result<(), F
     }
     if let Some(list) = &list {
         let hunt = async |files: Option<&_>| command::indicators(cluster_args, &args, list, files).await;
-        problems.extend(import::with_files(cluster_args, &args.file, hunt).await?);
+        problems.extend(import::with_files_and_notes(cluster_args, &args.file, Notes::InAnswer, hunt).await?);
     }
     Summary::failure(&problems).map_or(Ok(()), Err)
 }

@@ -46,12 +46,30 @@ pub async fn with_files<T>(
     args: &FileArgs,
     command: impl AsyncFn(Option<&Files>) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
+    with_files_and_notes(cluster_args, args, Notes::AfterImport, command).await
+}
+
+/// When the notes are printed that say how the records were made.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Notes {
+    AfterImport,
+    /// The command's answer has them.
+    InAnswer,
+}
+
+/// Like [`with_files`].
+pub async fn with_files_and_notes<T>(
+    cluster_args: &ClusterArgs,
+    args: &FileArgs,
+    notes: Notes,
+    command: impl AsyncFn(Option<&Files>) -> Result<T, Failure>,
+) -> Result<T, Failure> {
     let Some(path) = &args.path else {
         refuse_flags(&args.import)?;
         return command(None).await;
     };
     args.tunnel_ports.configure();
-    let importer = Importer::new(cluster_args, path, &args.import);
+    let importer = Importer::new(cluster_args, path, &args.import, notes);
     let attempt = async || {
         let files = Interrupts::listen()?.guard(importer.import()).await??;
         // The handlers of the signals cannot be removed.
@@ -84,7 +102,7 @@ pub async fn ui(cluster_args: &ClusterArgs, args: UiArgs) -> Result<(), Failure>
         return trawl_ui::run(cluster_args, args, None).await;
     };
     let import_args = args.import.clone();
-    let importer = Importer::new(cluster_args, &path, &import_args);
+    let importer = Importer::new(cluster_args, &path, &import_args, Notes::AfterImport);
     let hunter = FileHunter::new(cluster_args, &path, &import_args);
     let hunt: trawl_ui::HuntInFile = Arc::new(move |scope, rules| hunter.clone().hunt(scope, rules).boxed());
     let file = trawl_ui::FileArgument {
@@ -123,16 +141,18 @@ struct Importer<'a> {
     cluster_args: &'a ClusterArgs,
     path: &'a Path,
     args: &'a ImportArgs,
+    notes: Notes,
     /// Set if the path names a pipe, which can be read only once.
     piped: OnceCell<Arc<Inputs>>,
 }
 
 impl<'a> Importer<'a> {
-    fn new(cluster_args: &'a ClusterArgs, path: &'a Path, args: &'a ImportArgs) -> Self {
+    fn new(cluster_args: &'a ClusterArgs, path: &'a Path, args: &'a ImportArgs, notes: Notes) -> Self {
         Self {
             cluster_args,
             path,
             args,
+            notes,
             piped: OnceCell::new(),
         }
     }
@@ -147,7 +167,7 @@ impl<'a> Importer<'a> {
         if inputs::is_stream(self.path) {
             self.piped.get_or_init(|| inputs.clone());
         }
-        import(self.cluster_args, self.path, self.args, inputs).await
+        import(self.cluster_args, self.path, self.args, inputs, self.notes).await
     }
 }
 
@@ -156,6 +176,7 @@ async fn import(
     path: &Path,
     args: &ImportArgs,
     inputs: Arc<Inputs>,
+    notes: Notes,
 ) -> Result<Files, Failure> {
     let (cache, own_inputs) = (Cache::open()?, inputs.clone());
     let (key, cache) = blocking(move || cache.key_of(&own_inputs).map(|key| (key, cache))).await?;
@@ -172,7 +193,7 @@ async fn import(
                     args.suricata_config.as_deref(),
                 )?;
                 let key = analysis::key(&key, &analyzer)?;
-                match records(path, &inputs, cache.entry(&key).await?, Some(analyzer)).await {
+                match records(path, &inputs, cache.entry(&key).await?, Some(analyzer), notes).await {
                     Err(ImportError::Suricata(cause)) => failure = Some(cause),
                     Err(ImportError::Other(cause)) => return Err(cause),
                     Ok(files) => return Ok(files),
@@ -185,7 +206,7 @@ async fn import(
     if let Some(cause) = failure.take_if(|_| args.is_given()) {
         return Err(cause);
     }
-    let result = records(path, &inputs, cache.entry(&key).await?, None).await;
+    let result = records(path, &inputs, cache.entry(&key).await?, None, notes).await;
     let mut files = result.map_err(|(ImportError::Suricata(cause) | ImportError::Other(cause))| cause)?;
     if let Some(cause) = failure {
         let advice = cause
@@ -218,6 +239,7 @@ async fn records(
     inputs: &Arc<Inputs>,
     mut entry: Entry,
     analyzer: Option<Analyzer>,
+    notes: Notes,
 ) -> Result<Files, ImportError> {
     let (cached, missing_rules) = (
         entry.report.take(),
@@ -247,7 +269,7 @@ async fn records(
         logs: inputs.logs.clone(),
         is_discarded: false.into(),
     };
-    if is_new {
+    if is_new && notes == Notes::AfterImport {
         files
             .report
             .notes

@@ -88,3 +88,19 @@ async fn indicators_are_found_in_a_file_however_the_list_is_saved() {
         &["is not text"],
     );
 }
+
+#[tokio::test]
+async fn hunt_in_a_file_says_once_what_suricata_ran() {
+    let (desk, _) = desk();
+    desk.write("list.txt", "203.0.113.9");
+    for cache in ["empty", "filled"] {
+        let done = desk
+            .ask("hunt --indicators list.txt --file x.pcapng --suricata suricata")
+            .await;
+        assert_eq!(
+            done.err.matches("over 22 packets").count(),
+            1,
+            "{cache}: {done:?}"
+        );
+    }
+}
