@@ -42,7 +42,9 @@ impl LineParser {
 
     /// Takes quotes for text if one is stray, or if none encloses a delimiter.
     fn split(&mut self, line: &str) -> Vec<String> {
-        let (delimiter, is_paired) = (self.delimiter, |text: &str| text.matches('"').count() % 2 == 0);
+        let (delimiter, is_paired) = (self.delimiter, |text: &str| {
+            text.matches('"').count().is_multiple_of(2)
+        });
         let quoted = (is_paired(line) && !line.split(delimiter).all(is_paired))
             .then(|| self.parse(&line.replace(&format!("{delimiter} \""), &format!("{delimiter}\""))));
         quoted
