@@ -30,6 +30,7 @@ async fn main() -> Result<()> {
     for (name, variable, arguments) in [
         ("trawlctl", "TRAWLCTL", "capture list"),
         ("trawlctl", "TRAWLCTL", "capture list -o wide"),
+        ("trawlctl", "TRAWLCTL", "capture list -o json"),
         ("kubectl", "TRAWL_KUBECTL", "get capturejobs -o wide"),
     ] {
         let mut seconds = Vec::new();
@@ -40,11 +41,11 @@ async fn main() -> Result<()> {
                 .args(arguments.split(' '))
                 .output()?;
             seconds.push(began.elapsed().as_secs_f64());
-            let lines = String::from_utf8_lossy(&output.stdout).lines().count();
+            let listed = String::from_utf8_lossy(&output.stdout).matches("stored-").count();
             let errors = String::from_utf8_lossy(&output.stderr);
             ensure!(
-                lines == count + 1,
-                "{name} {arguments} printed {lines} lines: {errors}"
+                listed == count,
+                "{name} {arguments} listed {listed} captures: {errors}"
             );
         }
         seconds.sort_by(f64::total_cmp);

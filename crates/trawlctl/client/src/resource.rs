@@ -141,26 +141,25 @@ pub async fn all<K: Printable>(client: &Client, namespace: &str) -> Result<Vec<K
     selected(client, namespace, "").await
 }
 
-/// The objects that a field selector matches.
+/// The objects that a field selector matches. The API server answers a list without a limit from its cache, and decodes
+/// each object of a page anew from etcd.
 pub async fn selected<K: Printable>(
     client: &Client,
     namespace: &str,
     fields: &str,
 ) -> Result<Vec<K>, kube::Error> {
-    let mut found = Vec::new();
-    for_each(client, namespace, fields, |object| found.push(object)).await?;
-    Ok(found)
+    let api: Api<K> = Api::namespaced(client.clone(), namespace);
+    Ok(api.list(&ListParams::default().fields(fields)).await?.items)
 }
 
-/// Visits the objects that a field selector matches, with one page in memory at a time.
+/// Visits all objects, with one page in memory at a time.
 pub async fn for_each<K: Printable>(
     client: &Client,
     namespace: &str,
-    fields: &str,
     mut visit: impl FnMut(K),
 ) -> Result<(), kube::Error> {
     let api: Api<K> = Api::namespaced(client.clone(), namespace);
-    let mut page = ListParams::default().fields(fields).limit(PAGE);
+    let mut page = ListParams::default().limit(PAGE);
     loop {
         let list = api.list(&page).await?;
         list.items.into_iter().for_each(&mut visit);

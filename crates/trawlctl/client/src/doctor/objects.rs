@@ -45,7 +45,7 @@ pub async fn check_all(context: &CheckContext, platform: Platform, has_engine: O
             suspects.push(job);
         }
     };
-    match resource::for_each(&context.client, &context.namespace, "", visit).await {
+    match resource::for_each(&context.client, &context.namespace, visit).await {
         Ok(()) => {
             checks.push(check_stuck(&suspects, total, reach.describe(now), platform, now));
             checks.push(check_retention(&suspects, platform, now));

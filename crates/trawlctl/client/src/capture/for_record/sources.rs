@@ -119,7 +119,7 @@ impl<'a> RecordFlow<'a> {
         let add = |job: CaptureJob| {
             found.extend(Some(CaptureSummary::of(&job, self.now)).filter(|capture| self.has(capture)));
         };
-        let listed = resource::for_each(client, namespace, "", add).await;
+        let listed = resource::for_each(client, namespace, add).await;
         listed.map_err(|error| api_failure("cannot list the captures", namespace, &error))?;
         Ok(found)
     }
