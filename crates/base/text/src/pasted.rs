@@ -55,16 +55,21 @@ pub fn unwrap_pasted(text: &str) -> String {
 
 /// Unwraps a value, and restores what a report has defanged, as in `hxxp://example[.]com`.
 pub fn refang(text: &str) -> String {
-    DEFANGED
-        .iter()
-        .fold(unwrap_pasted(text), |text, (defanged, meaning)| {
+    let mut text = unwrap_pasted(text);
+    let mut lowered = text.to_ascii_lowercase();
+    for (defanged, meaning) in DEFANGED {
+        // A hunt refangs each cell of a large table, and few cells need a copy.
+        if lowered.contains(defanged) {
             let (mut restored, mut end) = (String::new(), 0);
-            for (start, _) in text.to_ascii_lowercase().match_indices(defanged) {
+            for (start, _) in lowered.match_indices(defanged) {
                 restored.extend([&text[end..start], meaning]);
                 end = start + defanged.len();
             }
-            restored + &text[end..]
-        })
+            text = restored + &text[end..];
+            lowered = text.to_ascii_lowercase();
+        }
+    }
+    text
 }
 
 /// The refanged values of a list that is separated by commas, semicolons or white space.
