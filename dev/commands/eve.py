@@ -60,7 +60,7 @@ def office() -> Iterator[str]:
     for visit in count():
         host, site = chance.randrange(5000), int(50_000 ** chance.random())
         client = f"10.1.{host // 250}.{host % 250 + 1}"
-        server = f"198.18.{site // 250}.{site % 250 + 1}"
+        server = f"198.19.{site // 250}.{site % 250 + 1}"
         name = f"www{site}.site{site % 977}.example"
         yield from lookup(ends(chance, client, RESOLVER, 53), name, server)
         flow = ends(chance, client, server, 443 if visit % 5 else 80)
