@@ -15,7 +15,7 @@ pub(super) enum Checksum {
     Unknown,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct Segment {
     /// A hash of addresses and ports, equal for both directions.
     pub connection: u64,
@@ -32,74 +32,22 @@ pub(super) struct Segment {
     pub checksum: Checksum,
 }
 
-/// Where a frame has its innermost TCP segment.
-struct Located<'a> {
-    /// From the IP header on.
-    ip: &'a [u8],
-    tcp: &'a [u8],
-    /// What the IP header states for the segment.
-    length: usize,
-    is_fragment: bool,
-}
-
-impl<'a> Located<'a> {
-    /// A shortcut for most segments: in a whole IPv4 packet without options, behind at most one tag.
-    #[inline]
-    fn in_plain(frame: &'a [u8]) -> Option<Self> {
-        let ([0x08, 0, ip @ ..] | [0x81, 0, _, _, 0x08, 0, ip @ ..]) = frame.get(12..)? else {
-            return None;
-        };
-        let [0x45, _, high, low, _, _, 0 | 0x40, 0, _, TCP, ..] = *ip else {
-            return None;
-        };
-        let ip = ip.get(..usize::from(u16::from_be_bytes([high, low])))?;
-        let tcp = ip.get(20..).filter(|tcp| tcp.len() >= 20)?;
-        Some(Self {
-            ip,
-            tcp,
-            length: tcp.len(),
-            is_fragment: false,
-        })
-    }
-
-    #[inline(never)]
-    fn in_any(frame: &'a [u8]) -> Option<Self> {
-        let packet = Packets::of(frame).innermost_ip()?;
-        let tcp = packet.payload().filter(|_| packet.protocol() == Some(TCP))?;
-        Some(Self {
-            ip: packet.network(),
-            tcp: tcp.bytes,
-            length: tcp.length,
-            is_fragment: packet.fragment_part().is_some(),
-        })
-    }
-}
-
 impl Segment {
     pub fn read(frame: &[u8]) -> Option<Self> {
-        Self::of(&Located::in_plain(frame).or_else(|| Located::in_any(frame))?)
-    }
-
-    #[inline]
-    fn of(
-        &Located {
-            ip,
-            tcp,
-            length,
-            is_fragment,
-        }: &Located<'_>,
-    ) -> Option<Self> {
-        let header: &[u8; 20] = tcp.first_chunk()?;
-        let data = length.checked_sub(4 * usize::from(header[12] >> 4))?;
+        let packet = Packets::of(frame).innermost_ip()?;
+        let tcp = packet.payload().filter(|_| packet.protocol() == Some(TCP))?;
+        let header: &[u8; 20] = tcp.bytes.first_chunk()?;
+        let data = tcp.length.checked_sub(4 * usize::from(header[12] >> 4))?;
+        let ip = packet.network();
         let is_ipv4 = ip.first()? >> 4 == 4;
         let addresses = ip.get(if is_ipv4 { 12..20 } else { 8..40 })?;
-        let is_whole = tcp.len() == length && !is_fragment;
+        let is_whole = tcp.bytes.len() == tcp.length && packet.fragment_part().is_none();
         let checksum = if is_ipv4 && sum(ip.get(..4 * usize::from(ip[0] & 0xf))?) != 0xffff {
             Checksum::Wrong
         } else if !is_whole || !is_ipv4 && is_source_routed(ip) {
             Checksum::Unknown
         } else {
-            verify(addresses, tcp, u16::from_be_bytes([header[16], header[17]]))
+            verify(addresses, tcp.bytes, u16::from_be_bytes([header[16], header[17]]))
         };
         let word = |at: usize| u32::from_be_bytes([0, 1, 2, 3].map(|byte| header[at + byte]));
         let has = |flag: u8| header[13] & flag != 0;
@@ -160,28 +108,4 @@ fn hash(address: &[u8]) -> u64 {
 fn mix(hash: u64, word: u32) -> u64 {
     let product = u128::from(hash ^ u64::from(word)) * 0x9e37_79b9_7f4a_7c15;
     (product as u64 ^ (product >> 64) as u64).rotate_left(29)
-}
-
-#[cfg(test)]
-mod tests {
-    use proptest::prelude::*;
-    use trawl_fixtures::encapsulations::Conversation;
-
-    use super::*;
-
-    proptest! {
-        #[test]
-        fn shortcut_reads_what_the_decoder_reads(
-            changes in prop::collection::vec((12..60usize, any::<u8>()), 0..3), is_tagged: bool, length in 40..200usize,
-        ) {
-            let mut frame = Conversation::IP4.frames(&[]).remove(3);
-            if is_tagged {
-                frame.splice(12..12, [0x81, 0, 0, 7]);
-            }
-            prop_assert!(Located::in_plain(&frame).is_some());
-            changes.into_iter().for_each(|(at, byte)| frame[at] = byte);
-            frame.resize(length, 0);
-            prop_assert_eq!(Segment::read(&frame), Located::in_any(&frame).and_then(|found| Segment::of(&found)));
-        }
-    }
 }
