@@ -23,6 +23,10 @@ struct CounterSample {
     lost: u64,
     /// The part of `lost` that the kernel dropped as bulk.
     shunted: u64,
+    /// The part of `lost` that never reached the kernel.
+    lost_in_nic: u64,
+    /// The part of `packets` that needed no room in the ring.
+    cut: u64,
 }
 
 /// Judges the statuses of one attachment, which it needs about every second.
@@ -150,10 +154,11 @@ impl LinkMonitor {
 
     fn loss(&mut self, status: &AttachmentStatus, now: Timestamp) -> Option<Problem> {
         let (counters, packets) = (status.counters, status.counters.packets);
-        let lost = counters
-            .dropped_ring
-            .unwrap_or(0)
-            .saturating_add(counters.dropped_nic.unwrap_or(0));
+        let (lost_in_nic, cut) = (
+            counters.dropped_nic.unwrap_or(0),
+            counters.cut_in_kernel.unwrap_or(0),
+        );
+        let lost = counters.dropped_ring.unwrap_or(0).saturating_add(lost_in_nic);
         // The counters start again with the daemon.
         self.samples.retain(|old| {
             now.duration_since(old.at).abs() <= LOSS_WINDOW && old.packets <= packets && old.lost <= lost
@@ -163,11 +168,21 @@ impl LinkMonitor {
             packets,
             lost,
             shunted: counters.shunted.unwrap_or(0),
+            lost_in_nic,
+            cut,
         });
         let first = self.samples[0];
         let shunted = counters.shunted.unwrap_or(0).saturating_sub(first.shunted);
         let lost = lost - first.lost;
-        let permille = lost.saturating_mul(1000) / lost.saturating_add(packets - first.packets).max(1);
+        let (arrived, lost_in_nic) = (
+            packets - first.packets,
+            lost_in_nic.saturating_sub(first.lost_in_nic),
+        );
+        let permille =
+            |lost: u64, others: u64| lost.saturating_mul(1000) / lost.saturating_add(others).max(1);
+        // Bulk that the kernel cuts must not hide that the ring loses the rest.
+        let received = arrived.saturating_sub(cut.saturating_sub(first.cut));
+        let permille = permille(lost, arrived).max(permille(lost.saturating_sub(lost_in_nic), received));
         // It ends below half of the thresholds, so that it does not flap.
         let divisor = if self.is_losing { 2 } else { 1 };
         self.is_losing = shunted > 0 || (lost >= MIN_LOST / divisor && permille >= 10 / divisor);
@@ -311,6 +326,26 @@ mod tests {
                 monitor.observe(Ok(&status), at(second)).len(),
                 problems,
                 "{second}"
+            );
+        }
+    }
+
+    #[test]
+    fn bulk_that_the_kernel_cuts_neither_hides_nor_enlarges_a_loss() {
+        for (ring, nic, percent) in [(0, 0, None), (5000, 0, Some("lost 10 %")), (0, 5000, None)] {
+            let (mut monitor, mut status) = (LinkMonitor::new(Duration::MAX), status(0, None));
+            monitor.observe(Ok(&status), at(0));
+            let counters = &mut status.counters;
+            (counters.packets, counters.cut_in_kernel) = (995_000, Some(950_000));
+            (counters.dropped_ring, counters.dropped_nic) = (Some(ring), Some(nic));
+            let found = monitor.observe(Ok(&status), at(1));
+            assert_eq!(found.len(), usize::from(percent.is_some()), "{found:?}");
+            assert!(
+                found
+                    .iter()
+                    .zip(percent)
+                    .all(|(found, text)| found.message.contains(text)),
+                "{found:?}"
             );
         }
     }
