@@ -16,13 +16,17 @@ pub(super) struct Hold {
     /// The second of the clock with which it ends, and how many it has after its first. A single backlog has none.
     last_second: u64,
     seconds: u64,
+    has_backlog: bool,
 }
 
 impl Hold {
     /// Takes what the buffers demand now. Returns what is shunted.
     pub fn level(&mut self, demanded: Option<Priority>, now_ns: u64) -> Option<Priority> {
         let second = now_ns / SECOND_NS;
-        if demanded.is_some() && (self.level.is_none() || second > self.last_second) {
+        let had_backlog = std::mem::replace(&mut self.has_backlog, demanded.is_some());
+        if self.has_backlog && had_backlog {
+            self.last_second = self.last_second.max(second);
+        } else if self.has_backlog && (self.level.is_none() || second > self.last_second) {
             let has_returned = self.level.is_some() && second <= self.last_second + RETURN_SECONDS;
             self.seconds = u64::from(has_returned) * (4 * self.seconds).clamp(1, MAX_SECONDS);
             (self.level, self.last_second) = (None, second + self.seconds);

@@ -155,6 +155,14 @@ fn lasting_overload_rarely_needs_a_backlog_and_a_single_one_leaves_no_shunt() {
 }
 
 #[test]
+fn backlog_across_the_end_of_a_second_is_a_single_one() {
+    let mut shunter = with_old_flows();
+    assert!(due(&mut shunter, &[80, 80], false, 2 * SECOND - 1)[1]);
+    assert!(due(&mut shunter, &[80], false, 2 * SECOND + 1)[1]);
+    assert_eq!(due(&mut shunter, &[0], false, 2 * SECOND + 2), [false; 3]);
+}
+
+#[test]
 fn log_blames_only_named_flows_and_forgets_no_period() {
     let (mut log, period) = (ShuntLog::default(), |number| {
         let start = number as u64 * 10 * SECOND;
