@@ -315,6 +315,11 @@ impl Engine {
             refresh(&self.receivers);
             return Err(EngineError::Gone);
         };
+        // A capture without a past begins when the kernel has stopped cutting its flows.
+        let uncut_ns = window.cut_in_kernel.lock().iter().map(|gap| gap.period.end).max();
+        let requested_from_ns = uncut_ns
+            .filter(|_| requested_from_ns == now)
+            .unwrap_or(requested_from_ns);
         let covered_from_ns = requested_from_ns.max(complete_from_ns).min(window.end_ns());
         window.begin(covered_from_ns);
         self.open_to_joins(&window, requested_from_ns);

@@ -25,6 +25,9 @@ impl Engine {
     pub fn ensure_disk_writer(&self, ring: &Arc<DiskRing>, is_link_up: bool) -> Result<(), EngineError> {
         let is_first = self.past.history_ring.set(Arc::clone(ring)).is_ok();
         self.reservations.spool_ring.get_or_init(|| Arc::clone(ring));
+        for receiver in self.receivers.iter().filter(|_| is_first) {
+            receiver.send(Command::ExpectDiskHistory)?;
+        }
         if is_first && !is_link_up {
             let ring = Arc::clone(ring);
             std::thread::Builder::new().spawn(move || ring.recover_without_writer())?;

@@ -74,6 +74,8 @@ pub(crate) enum Command {
         out: ToWriter,
     },
     EndDiskHistory,
+    /// The tap has a history on disk, whose writer may begin later.
+    ExpectDiskHistory,
     /// From this time on, frames may not reach the ring.
     Detach {
         at_ns: u64,
@@ -134,6 +136,7 @@ pub(crate) struct ReceiveLoop {
     feeds: Vec<FeedSink>,
     direct_feeds: Vec<DirectFeed>,
     disk: Option<DiskSink>,
+    has_history_on_disk: bool,
     archive: Option<Box<ArchiveSink>>,
     shunter: Shunter,
     cut_log: CutLog,
@@ -187,6 +190,7 @@ impl ReceiveLoop {
             feeds: Vec::new(),
             direct_feeds: Vec::new(),
             disk: None,
+            has_history_on_disk: false,
             archive: None,
             shunter: Shunter::default(),
             cut_log: CutLog::default(),
@@ -391,11 +395,7 @@ impl ReceiveLoop {
             Command::Capture(start, reply) => {
                 let mut sink = CaptureSink::new(start.window, start.out, &mut self.pool);
                 sink.earlier_shunted = self.lift_all_shunts();
-                if !self.cut_log.is_empty() {
-                    let past = start.from_ns..sink.window.end_ns().min(clock::realtime_ns());
-                    let gap = self.cut_log.gap_for(&start.filter, &past);
-                    sink.window.cut_in_kernel.lock().extend(gap);
-                }
+                self.tell_of_cuts(&sink.window, &start.filter, start.from_ns);
                 if start.drop_duplicates {
                     sink.drop_duplicates(&self.pool);
                 }
@@ -427,6 +427,11 @@ impl ReceiveLoop {
                 self.decide_unwanted();
             }
             Command::Detach { at_ns } => self.detached_ns = at_ns,
+            Command::ExpectDiskHistory => {
+                self.has_history_on_disk = true;
+                self.decide_unwanted();
+                self.lift_all_shunts();
+            }
             Command::EndDiskHistory => self.end_disk_history(self.latest_clock_ns),
             Command::DiskHistory {
                 id,
@@ -434,7 +439,6 @@ impl ReceiveLoop {
                 lookups,
                 out,
             } => {
-                self.lift_all_shunts();
                 let uncut_ns = self.cut_log.end_ns().min(clock::realtime_ns());
                 let readable_ns = readable_from_ns(&self.history, self.latest_clock_ns, false).max(uncut_ns);
                 let CompleteFrom { at, from_ns } = seek_complete(&mut self.history, from_ns.max(readable_ns));
@@ -443,7 +447,6 @@ impl ReceiveLoop {
                     losses: self.samples.before(from_ns),
                 };
                 self.disk = Some(DiskSink::new(id, out, at, sample, lookups, &mut self.pool));
-                self.decide_unwanted();
             }
             Command::Archive(sink) => self.archive.insert(sink).open(&self.history, self.samples.copy()),
             Command::ArchiveOrder(order) => self.pass_to_archive(order),

@@ -3,7 +3,7 @@
 //! Every decision holds until the end of its second on the clock. The flow history has marked a fast flow as lacking frames
 //! for just that long, so it needs to know nothing of the shunt. Each second begins without a shunt, and names its flows anew.
 
-use trawl_filter::flow_table::{Allowance, TrackedFrame};
+use trawl_filter::flow_table::{Allowance, FlowMark, TrackedFrame};
 
 use super::Priority;
 use super::hold::Hold;
@@ -45,10 +45,9 @@ pub(crate) struct Shunter {
 }
 
 impl Shunter {
-    /// Takes the state of the buffers before a batch is received.
+    /// Takes the state of the buffers before a batch is received. In a new second, the named flows must be released first.
     pub fn observe(&mut self, ring: Fill, for_analyzers: Option<Priority>, now_ns: u64) {
         if !whole_second(self.now_ns).contains(&now_ns) {
-            self.named.clear();
             self.fast.retain(|_, flow| {
                 flow.is_spared = false;
                 now_ns.abs_diff(flow.seen_ns) < FAST_KEPT_NS
@@ -75,13 +74,19 @@ impl Shunter {
         }
         let reason = if self.unwanted.has(tracked.mark) {
             ShuntReason::Unwanted
-        } else if Some(Priority::of(tracked.mark)) <= self.level {
+        } else if self.gives_up(tracked.mark) {
             ShuntReason::Overload
         } else {
             return None;
         };
         let flow = self.fast.get(&tag)?;
         (!flow.is_spared && self.now_ns >= flow.since_ns + GRACE_NS).then_some(reason)
+    }
+
+    /// Whether the overload costs a flow with this mark.
+    #[inline]
+    pub fn gives_up(&self, mark: FlowMark) -> bool {
+        Some(Priority::of(mark)) <= self.level
     }
 
     fn note_fast(&mut self, tag: FlowTag) {

@@ -8,7 +8,7 @@ use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
 use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
-use trawl_control::ChecksumAlgorithm;
+use trawl_control::{ChecksumAlgorithm, StopReason};
 use trawl_dataplane::buffers::batch::BatchedPacket;
 use trawl_dataplane::feed::{Selected, Selection};
 use trawl_dataplane::ring::history::QueueHistory;
@@ -310,20 +310,9 @@ impl Ring for SlowRing {
     }
 }
 
-#[test]
-fn overloaded_engine_with_several_queues_shunts_what_no_capture_wants() {
-    let queues = ["numrxqueues", "4", "numtxqueues", "4"];
-    let (_network, options) = (enter_network_with(&queues, &queues), history(64 << 20));
-    let mut rings = xdp::open(&MirrorInterface(NEAR.parse().unwrap()), &options).unwrap();
-    rings.queues = Vec::from_iter(rings.queues.into_iter().map(|ring| Box::new(SlowRing(ring)) as _));
-    let engine = Engine::start(rings, &History::new(&NEAR.parse().unwrap(), &options).unwrap()).unwrap();
-    let spec = CaptureSpec {
-        filter: blocking::until(
-            "it compiles",
-            || trawl_filter::compile("port 10000"),
-            Result::is_ok,
-        )
-        .unwrap(),
+fn without_past(filter: &str) -> CaptureSpec {
+    CaptureSpec {
+        filter: blocking::until("it compiles", || trawl_filter::compile(filter), Result::is_ok).unwrap(),
         filter_text: String::new(),
         trigger_ns: None,
         pre_trigger_ns: 0,
@@ -338,7 +327,17 @@ fn overloaded_engine_with_several_queues_shunts_what_no_capture_wants() {
         checksum: ChecksumAlgorithm::Crc32,
         event: None,
         flow_starts: false,
-    };
+    }
+}
+
+#[test]
+fn overloaded_engine_with_several_queues_shunts_what_no_capture_wants() {
+    let queues = ["numrxqueues", "4", "numtxqueues", "4"];
+    let (_network, options) = (enter_network_with(&queues, &queues), history(64 << 20));
+    let mut rings = xdp::open(&MirrorInterface(NEAR.parse().unwrap()), &options).unwrap();
+    rings.queues = Vec::from_iter(rings.queues.into_iter().map(|ring| Box::new(SlowRing(ring)) as _));
+    let engine = Engine::start(rings, &History::new(&NEAR.parse().unwrap(), &options).unwrap()).unwrap();
+    let spec = without_past("port 10000");
     let (done, ended) = channel();
     let on_end = Box::new(move |ended| drop(done.send(ended)));
     engine
@@ -418,6 +417,16 @@ fn kernel_cuts_for_a_feed_until_another_wants_the_flow() {
     };
     let (cutting, began, mut sent) = (feed(Some(1000)), Instant::now(), 0);
     while engine.counters().cut_in_kernel < Some(1000) {
+        assert!(began.elapsed() < TIMEOUT, "{:?}", engine.counters());
+        sent += send(50);
+    }
+    let capture = engine.capture(without_past("udp"), tempfile::tempfile().unwrap(), Box::new(drop));
+    let capture = capture.unwrap();
+    assert_eq!(capture.notes().omissions, []);
+    assert_eq!(capture.covered_from_ns, capture.requested_from_ns);
+    engine.cancel(capture.id, StopReason::Cancelled, None);
+    let before = engine.counters().cut_in_kernel.unwrap();
+    while engine.counters().cut_in_kernel < Some(before + 1000) {
         assert!(began.elapsed() < TIMEOUT, "{:?}", engine.counters());
         sent += send(50);
     }

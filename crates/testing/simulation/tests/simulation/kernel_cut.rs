@@ -157,6 +157,32 @@ fn capture_ends_the_cut_at_once_and_states_it_only_for_its_own_flows() {
 }
 
 #[test]
+fn capture_of_an_event_is_blamed_only_for_the_past_that_it_wants_of_other_flows() {
+    for (others_pre_trigger_ns, is_stated) in [(0, false), (2 * SECOND, true)] {
+        let mut scenario = scenario(TCP);
+        scenario
+            .disturbances
+            .push((UncutFeed, LATE_NS - 600 * MS..ALL_THE_TIME.end));
+        scenario.conversations[1] = conversation(2, TCP, 5, LATE_NS + 700 * MS);
+        let start_ns = LATE_NS + 800 * MS;
+        scenario.alerts = vec![alert(&scenario, 1, start_ns)];
+        scenario.captures = vec![Capture {
+            kind: CaptureKind::Event {
+                alert: 0,
+                others_pre_trigger_ns,
+            },
+            asked_ns: start_ns,
+            start_ns,
+            pre_trigger_ns: 2 * SECOND,
+            conversations: Some(vec![0, 1]),
+            ..capture(1)
+        }];
+        let causes = causes(&truthful(&scenario).captures[0]);
+        assert_eq!(causes.contains(&OmissionCause::BulkCut), is_stated, "{causes:?}");
+    }
+}
+
+#[test]
 fn nothing_is_cut_that_a_feed_or_a_history_wants() {
     let uncut_since = |ns: u64| vec![(CuttingFeed, ALL_THE_TIME), (UncutFeed, ns..ALL_THE_TIME.end)];
     for (disturbances, has_history_on_disk) in [

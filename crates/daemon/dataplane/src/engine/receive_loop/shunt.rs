@@ -2,10 +2,12 @@
 
 use std::sync::atomic::Ordering;
 
-use trawl_filter::{Conversation, Flow};
+use trawl_filter::{Conversation, Filter, Flow};
 
 use super::ReceiveLoop;
 use crate::archive::messages::ToSink;
+use crate::capture::window::Window;
+use crate::clock;
 use crate::feed::sender::Feed;
 use crate::flow_tag::FlowTag;
 use crate::kernel_cut::UnwantedBulk;
@@ -15,8 +17,12 @@ use crate::ring::shunt::ShuntReason;
 
 impl ReceiveLoop {
     pub(super) fn observe_backlog(&mut self, now: u64) {
+        if !self.shunter.is_current(now) {
+            // The kernel's second ends by another clock, which a small step does not move.
+            self.lift_shunts(|_| true);
+        }
         if let Some(shunt) = self.ring.shunt() {
-            let readers = self.feeds.len() + self.direct_feeds.len() + usize::from(self.disk.is_some());
+            let readers = self.feeds.len() + self.direct_feeds.len() + usize::from(self.has_history_on_disk);
             let for_analyzers = self.feed_pressure.level(readers, now);
             self.shunter.observe(shunt.fill(), for_analyzers, now);
         }
@@ -44,10 +50,14 @@ impl ReceiveLoop {
                 if self.archive.as_ref().is_some_and(|sink| sink.follows(tag))
                     || may_carry_other_flows(frame)
                     || sets.any(|captures| captures.may_want_flow_of(frame))
-                    || (reason == ShuntReason::Unwanted && !self.cut_log.add(tag, frame))
                 {
                     return self.shunter.spare(tag);
                 }
+                let reason = match reason {
+                    ShuntReason::Unwanted if self.cut_log.add(tag, frame) => reason,
+                    _ if self.shunter.gives_up(tracked.mark) => ShuntReason::Overload,
+                    _ => return,
+                };
                 let Some(slot) = shunt.name(frame, reason) else {
                     return;
                 };
@@ -80,13 +90,29 @@ impl ReceiveLoop {
         self.decide_unwanted();
     }
 
-    /// Must be called when a feed or the history on disk has begun.
+    /// Must be called when a feed has begun, or a history on disk is expected.
     pub(super) fn decide_unwanted(&mut self) {
         let may_cut = self.ring.shunt().is_some_and(|shunt| shunt.may_cut());
-        self.shunter.unwanted = match may_cut && self.load.is_busy && self.disk.is_none() {
+        self.shunter.unwanted = match may_cut && self.load.is_busy && !self.has_history_on_disk {
             true => UnwantedBulk::of(self.all_feeds().map(|feed| &feed.selection)),
             false => UnwantedBulk::default(),
         };
+    }
+
+    /// Tells a capture, whose cuts were just lifted, what the history lacks of its past.
+    pub(super) fn tell_of_cuts(&self, window: &Window, filter: &Filter, from_ns: u64) {
+        if self.cut_log.is_empty() {
+            return;
+        }
+        let until_ns = window.end_ns().min(clock::realtime_ns());
+        let past = window.event.as_ref().map(|event| &event.past);
+        let others_from_ns = past.map_or(from_ns, |past| past.others_from_ns.max(from_ns));
+        let of_event = past.and_then(|past| self.cut_log.gap_for(&past.flow, &(from_ns..until_ns)));
+        let of_all = self.cut_log.gap_for(filter, &(others_from_ns..until_ns));
+        window
+            .cut_in_kernel
+            .lock()
+            .extend(of_event.into_iter().chain(of_all));
     }
 
     fn lift_shunts(&mut self, is_wanted: impl Fn(FlowTag) -> bool) {
