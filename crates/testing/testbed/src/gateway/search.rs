@@ -36,8 +36,12 @@ pub fn gzip(rows: &[u8]) -> Vec<u8> {
 impl TestEngine {
     /// It keeps the observations of the last seven days, and discards older ones.
     pub fn start() -> Self {
+        Self::with_flags(&[])
+    }
+
+    pub fn with_flags(flags: &[&str]) -> Self {
         let directory = tempfile::tempdir().expect("temporary directory");
-        let process = VictoriaLogs::start(directory.path(), &[]);
+        let process = VictoriaLogs::start(directory.path(), flags);
         Self {
             client: client_of(&process.url()),
             process,

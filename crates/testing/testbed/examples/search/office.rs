@@ -14,7 +14,7 @@ use trawl_events::values::Protocol;
 const HOSTS: u64 = 5_000;
 const SERVERS: u64 = 50_000;
 const RULES: u64 = 300;
-const RESOLVER: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 53);
+pub const RESOLVER: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 53);
 pub const SENSORS: usize = 4;
 
 pub struct Office {

@@ -11,10 +11,11 @@ use tokio::time::sleep;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use trawl_events::Observation;
 use trawl_events::details::ObservationType;
-use trawl_fixtures::victoria_logs::VictoriaLogs;
 use trawl_search::row;
+use trawl_search_engine::Sender;
 use trawl_search_engine::outbox::{Outbox, Timing};
-use trawl_search_engine::{Engine, EngineArgs, Sender};
+use trawl_testbed::gateway::TestEngine;
+use trawl_testbed::gateway::search::client_of;
 
 use crate::office::{Office, SENSORS};
 
@@ -22,9 +23,8 @@ const CHUNK: usize = 1000;
 const PAUSE: Duration = Duration::from_millis(20);
 
 /// An engine with the outboxes of some sensors, which have their default timers.
-pub struct Site {
-    pub process: VictoriaLogs,
-    pub engine: Arc<Engine>,
+pub struct Senders {
+    pub engine: TestEngine,
     pub outboxes: Vec<Arc<Outbox>>,
     _running: DropGuard,
     _directory: tempfile::TempDir,
@@ -46,13 +46,12 @@ fn cpu(clock: ClockId) -> Duration {
     Duration::try_from(clock_gettime(clock)).unwrap_or_default()
 }
 
-impl Site {
+impl Senders {
     pub fn start() -> Result<Self> {
         let (directory, stop) = (tempfile::tempdir()?, CancellationToken::new());
         // As in a pod with this memory limit. The engine would otherwise size its caches by the machine.
-        let process = VictoriaLogs::start(&directory.path().join("engine"), &["-memory.allowedBytes=600MiB"]);
-        let args = EngineArgs::at(&process.url()).map_err(anyhow::Error::msg)?;
-        let engine = Arc::new(Engine::new(&args).context("no URL")?);
+        let engine = TestEngine::with_flags(&["-memory.allowedBytes=600MiB"]);
+        let client = Arc::new(client_of(&engine.process.url()));
         let outbox = |number| {
             let tap = serde_json::json!({"namespace": "trawl-system", "name": format!("tap-{number}"), "uid": format!("uid-{number}")});
             let sender = Sender::Sensor {
@@ -61,7 +60,7 @@ impl Site {
             };
             let outbox = Outbox::open(&directory.path().join(format!("spool-{number}")), 256 << 20);
             tokio::spawn(outbox.clone().run(
-                engine.clone().destination(sender),
+                client.clone().destination(sender),
                 Timing::default(),
                 stop.clone(),
             ));
@@ -69,7 +68,6 @@ impl Site {
         };
         Ok(Self {
             outboxes: (0..SENSORS).map(outbox).collect::<Result<_>>()?,
-            process,
             engine,
             _running: stop.drop_guard(),
             _directory: directory,
@@ -110,7 +108,7 @@ impl Site {
         let http = reqwest::Client::builder().no_proxy().tls_certs_only([]).build()?;
         let url = format!(
             "{}/insert/jsonline?_time_field=event_time&_msg_field=observation_type&_stream_fields=tap.name",
-            self.process.url()
+            self.engine.process.url()
         );
         let send = async |chunk: &[Observation]| {
             let (mut lines, mut gzip) = (
@@ -178,7 +176,11 @@ impl Site {
 
     /// The sum of the engine's series that begin with `name`.
     fn metric(&self, name: &str) -> Result<f64> {
-        let text = self.process.request("GET", "/metrics").context("no metrics")?;
+        let text = self
+            .engine
+            .process
+            .request("GET", "/metrics")
+            .context("no metrics")?;
         let values = text.lines().filter(|line| line.starts_with(name));
         let values = values.filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok());
         values
