@@ -134,7 +134,9 @@ fn of_fields(predicate: &Predicate) -> String {
         ),
         Predicate::Log(names) => {
             let start = |log| format!("_msg:={}*", quote(format_args!(r#"{{"log":{{"name":"{log}""#)));
-            format!("({})", Vec::from_iter(names.iter().map(start)).join(" OR "))
+            // The type spares the engine the details of all other rows.
+            let starts = Vec::from_iter(names.iter().map(start)).join(" OR ");
+            format!("(observation_type:=log ({starts}))")
         }
         Predicate::Answered => format!("(observation_type:=dns _msg:{})", quote(r#""response_code":"#)),
         Predicate::FoundLater => format!(

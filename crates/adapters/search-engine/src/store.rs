@@ -1,20 +1,19 @@
 //! Runs plans in the engine.
 
+mod groups;
+
 use std::collections::HashSet;
 use std::time::Duration;
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use trawl_search::delivery::Span;
 use trawl_search::filter::Position;
-use trawl_search::plan::{Field, Found, Grouping, Key, Listed, Order, Plan, Predicate, RowStore, Shape};
+use trawl_search::plan::{Field, Found, Key, Listed, Order, Plan, Predicate, RowStore, Shape};
 use trawl_search::row::Fields;
-use trawl_text::shift;
 
 use crate::engine::{Engine, EngineError};
-use crate::logsql::{self, groups};
+use crate::logsql;
 
-/// Groupings of more rows are computed one at a time, if their rows were counted.
-const MAX_CONCURRENT_ROWS: u64 = 25_000;
 /// Most rows of one time that a query asks for.
 const ROWS_PER_PART: usize = 1000;
 
@@ -118,59 +117,6 @@ impl Engine {
         }
         Ok(rows)
     }
-
-    async fn groups(
-        &self,
-        filter: &Predicate,
-        grouping: &Grouping,
-        timeout: Duration,
-    ) -> Result<Found, EngineError> {
-        let (since, rows) = match grouping.max_rows {
-            Some(most) => self.start_of_newest(filter, most, timeout).await?,
-            None => (None, 0),
-        };
-        let _turn = match rows > MAX_CONCURRENT_ROWS {
-            true => Some(self.large_query.lock().await),
-            false => None,
-        };
-        let matching = logsql::rows(&filter.and(Predicate::period(since, None)));
-        let found = self.query(&groups::query(&matching, grouping), timeout).await?;
-        Ok(Found {
-            since,
-            ..cut(found, grouping.limit.unwrap_or(usize::MAX))
-        })
-    }
-
-    /// The earliest second since which at most `most` rows match, if more match in all, and their number.
-    async fn start_of_newest(
-        &self,
-        filter: &Predicate,
-        most: u64,
-        timeout: Duration,
-    ) -> Result<(Option<Timestamp>, u64), EngineError> {
-        let (mut room, mut start, mut end) = (most, None, None);
-        // Finds the hour that exceeds the limit, and then the second within it.
-        for seconds in [3600, 1] {
-            let matching = logsql::rows(&filter.and(Predicate::period(start, end)));
-            let query =
-                format!("{matching} | stats by (_time:{seconds}s) count() total | sort by (_time desc)");
-            let buckets = self.query(&query, timeout).await?.rows;
-            let exceeding = buckets.iter().find(|bucket| {
-                let left = room.checked_sub(
-                    bucket
-                        .get("total")
-                        .and_then(|total| total.parse().ok())
-                        .unwrap_or(0),
-                );
-                room = left.unwrap_or(room);
-                left.is_none()
-            });
-            let Some(bucket) = exceeding else { break };
-            start = bucket.get("_time").and_then(|time| time.parse().ok());
-            end = start.map(|start| shift(start, SignedDuration::from_secs(seconds)));
-        }
-        Ok((end, most - room))
-    }
 }
 
 /// The time of the last rows, if a page of `limit` rows ends among them and the engine may have left out others of that time.
@@ -212,8 +158,17 @@ fn first(matching: &str, order: Order, limit: usize) -> String {
 }
 
 fn occurring(matching: &str, key: Key, values: &Listed) -> String {
-    let (derive, name, source) = (groups::derive(&[key]), key.name(), logsql::rows(&values.source));
-    format!("{matching}{derive} | filter {name}:in({source}{derive} | uniq by ({name})) | uniq by ({name})")
+    let (derive, name) = (logsql::groups::derive(&[key]), key.name());
+    let listed = format!("in({}{derive} | uniq by ({name}))", logsql::rows(&values.source));
+    // Deriving the peer of every row would take several times as long as finding the rows.
+    let fewer = match key {
+        Key::Peer(_) => {
+            let [source, destination] = [Field::SourceIp, Field::DestinationIp].map(Field::name);
+            format!(" ({source}:{listed} OR {destination}:{listed}) | uniq by ({source}, {destination})")
+        }
+        _ => String::new(),
+    };
+    format!("{matching}{fewer}{derive} | filter {name}:{listed} | uniq by ({name})")
 }
 
 #[cfg(test)]
