@@ -18,6 +18,13 @@ pub struct FlowKey {
 }
 
 impl FlowKey {
+    /// The flow between two endpoints, in any order.
+    #[inline]
+    pub fn between(protocol: u8, one: Endpoint, other: Endpoint) -> Self {
+        let (low, high) = if one <= other { (one, other) } else { (other, one) };
+        Self { protocol, low, high }
+    }
+
     /// The other endpoint.
     pub fn peer(&self, from: Endpoint) -> Endpoint {
         if from == self.low { self.high } else { self.low }
@@ -65,15 +72,9 @@ fn of_ip(packet: &Packet<'_>) -> Option<DecodedPacket> {
     let (addresses, number) = (packet.addresses()?, packet.protocol()?);
     let ports = packet.ports().unwrap_or_default();
     let [from, to] = [0, 1].map(|side| (addresses[side], ports[side]));
-    let (low, high) = if from <= to { (from, to) } else { (to, from) };
-    let key = FlowKey {
-        protocol: number,
-        low,
-        high,
-    };
     Some(DecodedPacket {
         protocol: known_name(number).map_or_else(|| format!("IP protocol {number}").into(), Cow::from),
-        flow: Some((key, from)),
+        flow: Some((FlowKey::between(number, from, to), from)),
     })
 }
 

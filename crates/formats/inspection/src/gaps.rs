@@ -167,11 +167,7 @@ impl Header {
         let (addresses, ports, segment) = (packet.addresses()?, packet.ports()?, Segment::of(packet)?);
         let [from, to] = [0, 1].map(|end| (addresses[end], ports[end]));
         Some(Self {
-            key: FlowKey {
-                protocol: TCP,
-                low: from.min(to),
-                high: from.max(to),
-            },
+            key: FlowKey::between(TCP, from, to),
             sender: usize::from(from > to),
             tcp: segment.tcp.filter(|tcp| tcp.flags & RST == 0)?,
             payload_bytes: segment.payload_bytes,

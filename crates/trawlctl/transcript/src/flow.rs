@@ -40,11 +40,7 @@ impl FlowPattern {
     pub(crate) fn exact(&self) -> Option<FlowKey> {
         let protocol = self.protocol.filter(|protocol| has_ports(*protocol))?;
         let [a, b] = [self.ends[0]?, self.ends[1]?].map(|(address, port)| (address.to_canonical(), port));
-        (a.1 != 0 && b.1 != 0 && self.ports == [None; 2]).then_some(FlowKey {
-            protocol,
-            low: a.min(b),
-            high: a.max(b),
-        })
+        (a.1 != 0 && b.1 != 0 && self.ports == [None; 2]).then_some(FlowKey::between(protocol, a, b))
     }
 }
 

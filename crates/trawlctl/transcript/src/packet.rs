@@ -39,16 +39,7 @@ impl<'a> Packet<'a> {
     pub fn new(frame: Frame<'a>, ip: decode::Packet<'a>) -> Option<Self> {
         let (addresses, ports) = (ip.addresses()?, ip.ports().unwrap_or_default());
         let [sender, receiver] = [0, 1].map(|end| (addresses[end].to_canonical(), ports[end]));
-        let (low, high) = if sender <= receiver {
-            (sender, receiver)
-        } else {
-            (receiver, sender)
-        };
-        let flow = FlowKey {
-            protocol: ip.protocol()?,
-            low,
-            high,
-        };
+        let flow = FlowKey::between(ip.protocol()?, sender, receiver);
         Some(Self {
             frame,
             flow,

@@ -54,12 +54,7 @@ pub fn key(number: u32) -> (FlowKey, Endpoint) {
     use std::net::Ipv4Addr;
     let from = (IpAddr::V4(Ipv4Addr::from(0x0a00_0000 + number)), 1000);
     let to = (IpAddr::V4(Ipv4Addr::from(0xc0a8_0001)), 443);
-    let key = FlowKey {
-        protocol: 6,
-        low: from.min(to),
-        high: from.max(to),
-    };
-    (key, from)
+    (FlowKey::between(6, from, to), from)
 }
 
 #[cfg(test)]

@@ -100,11 +100,7 @@ fn mark_gap(observation: &mut Observation, follows_gap: impl FollowsGap) {
     };
     let [from, to] =
         [&flow.source, &flow.destination].map(|end| (end.ip.get(), end.port.map_or(0, Port::get)));
-    let key = FlowKey {
-        protocol: Protocol::Tcp.number(),
-        low: from.min(to),
-        high: from.max(to),
-    };
+    let key = FlowKey::between(Protocol::Tcp.number(), from, to);
     let time = observation.event_time;
     let [start_ns, stamp_ns] =
         [alert.flow_start.unwrap_or(time), time].map(|time| time.as_nanosecond() as u64);
