@@ -167,17 +167,23 @@ impl<'a> Importer<'a> {
         if inputs::is_stream(self.path) {
             self.piped.get_or_init(|| inputs.clone());
         }
-        import(self.cluster_args, self.path, self.args, inputs, self.notes).await
+        let (files, is_new) = import(self.cluster_args, self.path, self.args, inputs).await?;
+        if is_new && self.notes == Notes::AfterImport {
+            for line in &files.report.notes {
+                note(&visible(&format!("note: {line}")));
+            }
+        }
+        Ok(files)
     }
 }
 
+/// Also returns whether the records were made now.
 async fn import(
     cluster_args: &ClusterArgs,
     path: &Path,
     args: &ImportArgs,
     inputs: Arc<Inputs>,
-    notes: Notes,
-) -> Result<Files, Failure> {
+) -> Result<(Files, bool), Failure> {
     let (cache, own_inputs) = (Cache::open()?, inputs.clone());
     let (key, cache) = blocking(move || cache.key_of(&own_inputs).map(|key| (key, cache))).await?;
     let mut failure = None;
@@ -193,10 +199,10 @@ async fn import(
                     args.suricata_config.as_deref(),
                 )?;
                 let key = analysis::key(&key, &analyzer)?;
-                match records(path, &inputs, cache.entry(&key).await?, Some(analyzer), notes).await {
+                match records(path, &inputs, cache.entry(&key).await?, Some(analyzer)).await {
                     Err(ImportError::Suricata(cause)) => failure = Some(cause),
                     Err(ImportError::Other(cause)) => return Err(cause),
-                    Ok(files) => return Ok(files),
+                    Ok(imported) => return Ok(imported),
                 }
             }
             Err(cause) => failure = Some(cause),
@@ -206,8 +212,9 @@ async fn import(
     if let Some(cause) = failure.take_if(|_| args.is_given()) {
         return Err(cause);
     }
-    let result = records(path, &inputs, cache.entry(&key).await?, None, notes).await;
-    let mut files = result.map_err(|(ImportError::Suricata(cause) | ImportError::Other(cause))| cause)?;
+    let result = records(path, &inputs, cache.entry(&key).await?, None).await;
+    let (mut files, is_new) =
+        result.map_err(|(ImportError::Suricata(cause) | ImportError::Other(cause))| cause)?;
     if let Some(cause) = failure {
         let advice = cause
             .advice()
@@ -218,7 +225,7 @@ async fn import(
         );
         files.report.warnings.insert(0, warning);
     }
-    Ok(files)
+    Ok((files, is_new))
 }
 
 enum ImportError {
@@ -239,8 +246,7 @@ async fn records(
     inputs: &Arc<Inputs>,
     mut entry: Entry,
     analyzer: Option<Analyzer>,
-    notes: Notes,
-) -> Result<Files, ImportError> {
+) -> Result<(Files, bool), ImportError> {
     let (cached, missing_rules) = (
         entry.report.take(),
         analyzer.as_ref().and_then(analysis::missing_rules),
@@ -269,14 +275,7 @@ async fn records(
         logs: inputs.logs.clone(),
         is_discarded: false.into(),
     };
-    if is_new && notes == Notes::AfterImport {
-        files
-            .report
-            .notes
-            .iter()
-            .for_each(|line| note(&visible(&format!("note: {line}"))));
-    }
-    Ok(files)
+    Ok((files, is_new))
 }
 
 async fn make(
