@@ -1,9 +1,9 @@
 //! Whether the packets of every alert are stored on a busy link, by Trawl and by Suricata's own packet log.
 
-mod ballast;
 mod comparison;
 mod contender;
 mod cost;
+mod cpu_throttle;
 mod exports;
 mod files;
 mod flows;

@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde_json::Value;
 use trawl_control::AttachmentStatus;
 
-use super::ballast::Ballast;
+use super::cpu_throttle::CpuThrottle;
 use super::files::{archive_overhead, disk_bytes};
 use super::incidents::{Incident, number_of_server};
 use super::schedule::Schedule;
@@ -103,9 +103,9 @@ impl Contender {
         warm_free_memory();
         sensor.setup.sender.plant(schedule.clone().planted());
         let restart_at = schedule.restart_at.filter(|_| self == Self::Trawl);
-        let ballast = schedule.core_share.map(Ballast::start).transpose()?;
+        let throttle = schedule.core_share.map(CpuThrottle::start).transpose()?;
         let (mut round, mut gap) = (sensor.send(restart_at.unwrap_or(frames), rate)?, 0..0);
-        drop(ballast);
+        drop(throttle);
         let mut cut = 0;
         if let Some(position) = restart_at {
             cut = cut_frames(&sensor.setup.status()?);

@@ -16,13 +16,13 @@ use crate::network::{RECEIVING_CORE, set_core};
 const PERIOD: Duration = Duration::from_millis(4);
 
 /// Ends when it is dropped.
-pub struct Ballast {
+pub struct CpuThrottle {
     is_over: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
 }
 
-impl Ballast {
-    /// Leaves `core_share` of the core. Only the kernel's receive threads go before the ballast.
+impl CpuThrottle {
+    /// Leaves `core_share` of the core. Only the kernel's receive threads go before the throttle.
     pub fn start(core_share: f64) -> Outcome<Self> {
         let (is_over, (tell_id, id)) = (Arc::<AtomicBool>::default(), channel());
         let must_end = Arc::clone(&is_over);
@@ -37,18 +37,18 @@ impl Ballast {
                 std::thread::sleep(PERIOD.mul_f64(core_share));
             }
         });
-        let ballast = Self {
+        let throttle = Self {
             is_over,
             thread: Some(thread),
         };
         let id = id.recv()?;
         set_core(Some(id), RECEIVING_CORE)?;
         run(&["chrt", "--fifo", "--pid", "1", &id.as_raw_nonzero().to_string()]);
-        Ok(ballast)
+        Ok(throttle)
     }
 }
 
-impl Drop for Ballast {
+impl Drop for CpuThrottle {
     fn drop(&mut self) {
         self.is_over.store(true, Ordering::Relaxed);
         let _ = self.thread.take().map(JoinHandle::join);
