@@ -318,7 +318,7 @@ impl Engine {
         // A capture without a past begins when the kernel has stopped cutting its flows.
         let uncut_ns = window.cut_in_kernel.lock().iter().map(|gap| gap.period.end).max();
         let requested_from_ns = uncut_ns
-            .filter(|_| requested_from_ns == now)
+            .filter(|_| spec.trigger_ns.is_none() && spec.pre_trigger_ns == 0)
             .unwrap_or(requested_from_ns);
         let covered_from_ns = requested_from_ns.max(complete_from_ns).min(window.end_ns());
         window.begin(covered_from_ns);

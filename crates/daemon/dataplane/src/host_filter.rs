@@ -7,6 +7,8 @@ use trawl_filter::{Conversation, Filter, IndexKey};
 
 const BITS: u32 = 17;
 
+/// The default accepts every frame.
+#[derive(Default)]
 pub(crate) struct HostFilter(Vec<u64>);
 
 impl HostFilter {
@@ -18,8 +20,8 @@ impl HostFilter {
         Self(words)
     }
 
-    /// Accepts all that any of these filters keeps. `None` unless each of them needs a host.
-    pub fn of_filters<'a>(mut filters: impl Iterator<Item = &'a Filter>) -> Option<Self> {
+    /// Accepts all that any of these filters keeps. It rejects a frame only if each of them needs a host.
+    pub fn of_filters<'a>(mut filters: impl Iterator<Item = &'a Filter>) -> Self {
         let hosts = RefCell::new(Vec::new());
         // A condition that fails for lack of these hosts fails for every frame without them.
         let has = |key: IndexKey| {
@@ -28,14 +30,18 @@ impl HostFilter {
             false
         };
         let needs_hosts = filters.all(|filter| !filter.key_condition().is_satisfied_by(&has));
-        needs_hosts.then(|| Self::of(hosts.take().into_iter()))
+        match needs_hosts {
+            true => Self::of(hosts.take().into_iter()),
+            false => Self::default(),
+        }
     }
 
     /// `false` is certain.
     #[inline]
     pub fn may_match(&self, frame: &[u8]) -> bool {
         let has = |host| place(host).is_none_or(|place| self.0[place / 64] >> (place % 64) & 1 != 0);
-        Conversation::plain_addresses(frame).is_none_or(|hosts| hosts.into_iter().any(has))
+        self.0.is_empty()
+            || Conversation::plain_addresses(frame).is_none_or(|hosts| hosts.into_iter().any(has))
     }
 }
 
@@ -81,10 +87,7 @@ mod tests {
                 blocking::until("it compiles", || trawl_filter::compile(text), Result::is_ok).unwrap()
             }));
             let hosts = HostFilter::of_filters(filters.iter());
-            assert_eq!(hosts.is_some(), rejects, "{texts:?}");
-            let rejected = frames
-                .iter()
-                .filter(|frame| hosts.as_ref().is_some_and(|hosts| !hosts.may_match(frame)));
+            let rejected = frames.iter().filter(|frame| !hosts.may_match(frame));
             for frame in rejected.clone() {
                 assert!(
                     !filters

@@ -10,11 +10,11 @@ mod tests;
 use trawl_filter::flow_table::FlowMark;
 
 pub(crate) use self::log::CutLog;
+use crate::clock::SECOND_NS;
 use crate::feed::Selection;
 
-const SECOND_NS: u64 = 1_000_000_000;
 /// A history that has room for so many seconds of the link keeps every frame.
-const USEFUL_SECONDS: u64 = 10;
+const MIN_REACH_SECONDS: u64 = 10;
 /// How far a flow must be beyond a cut. No retransmission of what an analyzer reads comes so late, and no dialogue in the flow
 /// history is so long.
 const MARGIN_BYTES: u64 = 1 << 20;
@@ -67,7 +67,7 @@ impl UnwantedBulk {
     }
 }
 
-/// Tells whether the traffic of a queue would overwrite its share of the history within [`USEFUL_SECONDS`].
+/// Tells whether the traffic of a queue would overwrite its share of the history within [`MIN_REACH_SECONDS`].
 #[derive(Debug, Default)]
 pub(crate) struct LinkLoad {
     /// The time and the bytes at the start of the present measurement.
@@ -82,7 +82,7 @@ impl LinkLoad {
         let elapsed_ns = now_ns.abs_diff(from_ns);
         if elapsed_ns >= SECOND_NS {
             let per_second = bytes.saturating_sub(earlier) * 1000 / (elapsed_ns / 1_000_000);
-            self.is_busy = per_second * USEFUL_SECONDS > history_bytes;
+            self.is_busy = per_second * MIN_REACH_SECONDS > history_bytes;
             self.start = Some((now_ns, bytes));
         }
     }

@@ -1,6 +1,5 @@
 //! Decides what is given up when a buffer fills: a feed drops frames, and the kernel shunts flows, by one [`Priority`].
 
-mod hold;
 mod log;
 mod pressure;
 mod priority;

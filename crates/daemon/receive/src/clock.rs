@@ -6,9 +6,11 @@ use rustix::time::{ClockId, clock_gettime};
 
 use crate::threads::with_scheduler;
 
+pub const SECOND_NS: u64 = 1_000_000_000;
+
 /// Smaller backward steps of the clock are hidden: stamps stand still until the clock has caught up. A larger step
 /// ends captures and resets the history.
-pub const STEP_NS: u64 = 1_000_000_000;
+pub const STEP_NS: u64 = SECOND_NS;
 /// The time of an event has whole microseconds, so it can precede the stamp of its packet.
 pub const EVENT_PRECISION_NS: u64 = 1000;
 

@@ -25,8 +25,8 @@ struct CounterSample {
     shunted: u64,
     /// The part of `lost` that never reached the kernel.
     lost_in_nic: u64,
-    /// The part of `packets` that needed no room in the ring.
-    cut: u64,
+    /// The part of `packets` that needed room in the ring.
+    received: u64,
 }
 
 /// Judges the statuses of one attachment, which it needs about every second.
@@ -154,10 +154,7 @@ impl LinkMonitor {
 
     fn loss(&mut self, status: &AttachmentStatus, now: Timestamp) -> Option<Problem> {
         let (counters, packets) = (status.counters, status.counters.packets);
-        let (lost_in_nic, cut) = (
-            counters.dropped_nic.unwrap_or(0),
-            counters.cut_in_kernel.unwrap_or(0),
-        );
+        let lost_in_nic = counters.dropped_nic.unwrap_or(0);
         let lost = counters.dropped_ring.unwrap_or(0).saturating_add(lost_in_nic);
         // The counters start again with the daemon.
         self.samples.retain(|old| {
@@ -169,7 +166,7 @@ impl LinkMonitor {
             lost,
             shunted: counters.shunted.unwrap_or(0),
             lost_in_nic,
-            cut,
+            received: counters.received(),
         });
         let first = self.samples[0];
         let shunted = counters.shunted.unwrap_or(0).saturating_sub(first.shunted);
@@ -181,7 +178,7 @@ impl LinkMonitor {
         let permille =
             |lost: u64, others: u64| lost.saturating_mul(1000) / lost.saturating_add(others).max(1);
         // Bulk that the kernel cuts must not hide that the ring loses the rest.
-        let received = arrived.saturating_sub(cut.saturating_sub(first.cut));
+        let received = counters.received().saturating_sub(first.received);
         let permille = permille(lost, arrived).max(permille(lost.saturating_sub(lost_in_nic), received));
         // It ends below half of the thresholds, so that it does not flap.
         let divisor = if self.is_losing { 2 } else { 1 };

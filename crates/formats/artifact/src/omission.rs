@@ -33,7 +33,7 @@ pub enum OmissionCause {
     ReadTimedOut,
     /// The complete history did not reach that far, so the file has at most the starts of flows and slow flows.
     OnlyFlowStarts,
-    /// Like `OnlyFlowStarts`, but the event's flow lacks nothing.
+    /// Like `OnlyFlowStarts` or `BulkCut`, but only other flows than the event's lack packets.
     OnlyOtherFlowStarts,
     /// The archive's limit for the flow, or the size limit of the file, was reached.
     FlowLimit,
@@ -55,24 +55,16 @@ pub enum OmissionCause {
     Evicted,
     /// The link was too busy for the history in memory, so the kernel dropped bulk that every feed cuts.
     BulkCut,
+    /// The same in a capture without a past, only until its request had reached the daemon.
+    CutUntilStart,
     /// A cause of a later version.
     #[serde(other)]
     Unknown,
-}
-
-impl Omission {
-    /// Whether the packets of this period come from the flow history. Only the oracle of the simulation asks this.
-    pub fn is_before_history(&self) -> bool {
-        matches!(
-            self.cause,
-            OmissionCause::OnlyFlowStarts | OmissionCause::OnlyOtherFlowStarts
-        )
-    }
 }
 
 trawl_text::wire_names! {
     OmissionCause:
     LinkDown InterfaceDown InterfaceSilent NoRoomForOtherFlows NoRoomForEventFlow ReadTimedOut OnlyFlowStarts
     OnlyOtherFlowStarts FlowLimit NotArchived SequenceGap OpeningMissing OnlyLoggedPacket NotRecorded Shunted GaveWay
-    Evicted BulkCut Unknown
+    Evicted BulkCut CutUntilStart Unknown
 }

@@ -14,6 +14,9 @@ use trawl_pcapng::FileSummary;
 
 use crate::run_record::RunRecord;
 
+/// How long a request may take to reach the daemon, before a cut in that time is a fault of its capture.
+const MAX_REQUEST_DELAY: jiff::SignedDuration = jiff::SignedDuration::from_secs(1);
+
 /// How a capture ended, as far as known.
 #[derive(Clone, Debug)]
 pub(crate) struct CaptureEnd {
@@ -36,6 +39,8 @@ pub(crate) fn build(
     let started = &run.started;
     let time = |ns: u64| timestamp(ns).unwrap_or(end.ended_at);
     let started_at = time(started.started_at_ns);
+    let has_past = spec.trigger_ns.is_some() || spec.pre_trigger_ms > 0;
+    let live_from = (!has_past && run.notes.archive.is_none()).then(|| time(started.requested_from_ns));
     let outcome = match end.stop_reason {
         StopReason::Duration | StopReason::Size => Outcome::Succeeded,
         StopReason::Cancelled | StopReason::Error => Outcome::Failed,
@@ -83,6 +88,7 @@ pub(crate) fn build(
             .omissions
             .iter()
             .map(|noted| omission(noted, time))
+            .map(|found| excuse_first_cut(found, live_from))
             .collect(),
         never_record: Vec::from_iter(
             run.notes
@@ -174,6 +180,16 @@ fn omission(noted: &trawl_control::Omission, time: impl Fn(u64) -> Timestamp) ->
     }
 }
 
+/// `live_from` is the start of a capture without a past. Such a file lacks the start of every cut flow anyway, so it is no fault
+/// that the cut went on until the request arrived.
+fn excuse_first_cut(mut omission: Omission, live_from: Option<Timestamp>) -> Omission {
+    let is_brief = |from| omission.until.duration_since(from) <= MAX_REQUEST_DELAY;
+    if omission.cause == OmissionCause::BulkCut && live_from.is_some_and(is_brief) {
+        omission.cause = OmissionCause::CutUntilStart;
+    }
+    omission
+}
+
 fn cause(noted: trawl_control::OmissionCause) -> OmissionCause {
     use trawl_control::OmissionCause as Noted;
     match noted {
@@ -232,5 +248,31 @@ fn balance(b: &LossBalance) -> manifest::LossBalance {
         lost_history: b.lost_history,
         lost_ring: b.lost_ring,
         lost_nic: b.lost_nic,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_brief_cut_at_the_start_of_a_capture_without_a_past_is_excused() {
+        use OmissionCause::{BulkCut, CutUntilStart, Shunted};
+        let at = |ms| Timestamp::from_millisecond(ms).unwrap();
+        for (cause, until_ms, live_from, expected) in [
+            (BulkCut, 3, Some(at(0)), CutUntilStart),
+            (BulkCut, 1001, Some(at(0)), BulkCut),
+            (BulkCut, 3, None, BulkCut),
+            (Shunted, 3, Some(at(0)), Shunted),
+        ] {
+            let omission = Omission {
+                cause,
+                from: at(0),
+                until: at(until_ms),
+                interface: None,
+                packets: None,
+            };
+            assert_eq!(excuse_first_cut(omission, live_from).cause, expected);
+        }
     }
 }

@@ -128,7 +128,8 @@ fn omit(manifest: &mut Manifest, cause: OmissionCause) -> &'static str {
         OmissionCause::OnlyLoggedPacket => "copy that the alert logged",
         OmissionCause::NotRecorded => "did not store 4.0 s",
         OmissionCause::Shunted => "dropped the bulk of fast flows",
-        OmissionCause::BulkCut => "bulk that no analyzer reads",
+        OmissionCause::BulkCut => "flows that every feed cuts",
+        OmissionCause::CutUntilStart => "still cut the bulk of flows in progress",
         OmissionCause::GaveWay => "loudest hosts gave way",
         OmissionCause::Evicted => "evicted the stored contexts",
         OmissionCause::Unknown => "ackets are missing for 4.0 s",
@@ -154,6 +155,7 @@ fn origins(cause: Cause) -> &'static [Origin] {
     match cause {
         ContextGap(_) | ContextNotEnded | BytesCut | FlowNotEnded | FlowNotFollowed => &[Origin::Archive],
         Full => &[Origin::Manual, Origin::Policy],
+        Omitted(OmissionCause::CutUntilStart) => &[Origin::Manual],
         FlowBeganEarlier => &[Origin::Policy, Origin::Archive],
         _ => &Origin::ALL,
     }
@@ -162,8 +164,14 @@ fn origins(cause: Cause) -> &'static [Origin] {
 /// Whether the file lacks this by design, so that no condition may turn False.
 fn is_by_design(cause: Cause) -> bool {
     use Cause::*;
-    let starts = OmissionCause::OnlyOtherFlowStarts;
-    [Omitted(starts), ContextGap(starts), NeverRecorded, Snaplen].contains(&cause)
+    use OmissionCause::{CutUntilStart, OnlyOtherFlowStarts};
+    matches!(
+        cause,
+        Omitted(OnlyOtherFlowStarts | CutUntilStart)
+            | ContextGap(OnlyOtherFlowStarts | CutUntilStart)
+            | NeverRecorded
+            | Snaplen
+    )
 }
 
 /// Whether a view has the facts to name this cause, and the duty.

@@ -16,7 +16,7 @@ use crate::logsql::{self, groups};
 const MAX_CONCURRENT_ROWS: u64 = 25_000;
 /// A grouping with at most so many groups reads their newest rows afterwards.
 const FEW_GROUPS: usize = 100;
-/// Each of them lengthens the query, which has a limit.
+/// Each time lengthens the query, whose length has a limit.
 const TIMES_PER_QUERY: usize = 16;
 
 impl Engine {
@@ -40,7 +40,9 @@ impl Engine {
         let filter = filter.and(Predicate::period(since, None));
         let has_few = grouping.limit.is_some_and(|limit| limit <= FEW_GROUPS);
         let found = match has_few && grouping.measures.contains(&Measure::NewestRow) {
-            true => self.with_newest_rows(&filter, grouping, timeout).await?,
+            true => tokio::time::timeout(timeout, self.with_newest_rows(&filter, grouping, timeout))
+                .await
+                .map_err(|_| EngineError::TimedOut(timeout))??,
             false => self.grouped(&filter, grouping, timeout).await?,
         };
         Ok(Found { since, ..found })
@@ -84,6 +86,7 @@ impl Engine {
             let times = part.iter().filter_map(|group| latest(group));
             let times = Predicate::any(times.map(|time| Predicate::within(Span::at(time))));
             let newest = self.grouped(&filter.and(times), &only_rows, timeout).await?;
+            found.is_cut |= newest.is_cut;
             for row in newest.rows {
                 let has_keys = |group: &Fields| {
                     grouping

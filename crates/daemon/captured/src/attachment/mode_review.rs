@@ -38,7 +38,7 @@ impl ModeReview {
     /// on purpose, which says nothing about the mode.
     pub fn is_due(&mut self, counters: Counters, pauses: u64, now: Instant) -> bool {
         let before = std::mem::replace(&mut self.counters, counters);
-        let arrived = received(&counters).saturating_sub(received(&before));
+        let arrived = counters.received().saturating_sub(before.received());
         let lost = lost(&counters).saturating_sub(lost(&before));
         let was_paused = std::mem::replace(&mut self.pauses, pauses) != pauses;
         let is_losing = !was_paused && arrived >= MIN_RATE && lost * 1000 > arrived;
@@ -53,12 +53,6 @@ impl ModeReview {
             .map_or(FIRST_PAUSE, |last| doubled(last.pause, MAX_PAUSE));
         self.compared = Some(Comparison { began: now, pause });
     }
-}
-
-fn received(counters: &Counters) -> u64 {
-    counters
-        .packets
-        .saturating_sub(counters.cut_in_kernel.unwrap_or(0))
 }
 
 /// Without the frames that no receive mode would get, and without shunted bulk, for which AF_PACKET would drop frames of

@@ -99,6 +99,8 @@ pub fn export_flow(
             begun_ns: now_ns,
         },
         ending,
+        // Such a file always has a manifest.
+        &[],
         "as recorded",
     );
     let cut_bytes = gaps.iter().map(|gap| gap.bytes).fold(0, u64::saturating_add);

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::mem::take;
 use std::time::{Duration, Instant};
 
-use trawl_control::{CaptureNotes, Ended, StopReason};
+use trawl_control::{CaptureNotes, Ended, Omission, StopReason};
 use trawl_pcapng::write::WrittenPacket;
 
 use super::balance::{Counts, PastPart};
@@ -192,6 +192,7 @@ impl Destination {
             begun_ns,
         }: CaptureTimes,
         mut ending: Ending,
+        omissions: &[Omission],
         clock_source: &str,
     ) -> (Ended, OnEnd) {
         self.flush();
@@ -214,7 +215,14 @@ impl Destination {
         debug_assert!(balance.adds_up(), "{balance:?}");
         let disk = self.past.pop().and_then(|part| Some(part.disk?.part));
         let window = from_ns..ending.at_ns.max(from_ns);
-        let closing = statistics::block(self.measured, window, &balance, disk.as_ref(), clock_source);
+        let closing = statistics::block(
+            self.measured,
+            window,
+            &balance,
+            disk.as_ref(),
+            omissions,
+            clock_source,
+        );
         self.file.append(&closing);
         self.file.end_flushes();
         let failure = self.file.failure().map(str::to_owned);

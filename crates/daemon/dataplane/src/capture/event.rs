@@ -126,6 +126,7 @@ impl EventCapture {
     /// Names the event of a request in the capture, if that covers it. The error is an answer that a later call may
     /// improve on, because a queue or the disk has not come far enough.
     pub fn join(&self, window: &Window, request: &Join) -> Result<Coverage, Coverage> {
+        let others_uncut_ns = window.others_uncut_ns();
         let mut state = self.state.lock();
         let ending = window.ending();
         let reached_ns = state.queues.iter().map(|queue| queue.until_ns).min().unwrap_or(0);
@@ -138,7 +139,13 @@ impl EventCapture {
         }
         let planned_ns = match request.is_same_flow {
             true => self.plan.flow.from_ns,
-            false => self.past.others_from_ns.max(self.plan.others.from_ns) + STAMP_DELAY_NS,
+            false => {
+                self.past
+                    .others_from_ns
+                    .max(self.plan.others.from_ns)
+                    .max(others_uncut_ns)
+                    + STAMP_DELAY_NS
+            }
         };
         let coverage = Coverage {
             from_ns: window
@@ -187,5 +194,51 @@ impl EventCapture {
             joined: self.state.lock().joined.clone(),
             ..CaptureNotes::default()
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use trawl_control::{OmissionCause, TapIdentity};
+    use trawl_fixtures::wait::blocking;
+    use trawl_history::archive::Gap;
+
+    use super::*;
+    use crate::capture::past::Survey;
+    use crate::clock::SECOND_NS;
+
+    #[test]
+    fn cut_that_is_stated_only_for_other_flows_covers_no_event_of_theirs() {
+        let past = EventPast {
+            flow: blocking::until("it compiles", || trawl_filter::compile("tcp"), Result::is_ok).unwrap(),
+            vlans: Vec::new(),
+            others_from_ns: SECOND_NS,
+            until_ns: 9 * SECOND_NS,
+        };
+        let budget = Budget::of(1 << 20);
+        let plan = Survey::new(&past, budget).plan(1, 0);
+        let event = EventCapture::new("first".into(), past, budget, plan, 1);
+        let window = Window::new(1, 9 * SECOND_NS, 20 * SECOND_NS, 1 << 20, 0);
+        window.begin(SECOND_NS);
+        let covers = |is_same_flow| {
+            let request = Join {
+                tap: TapIdentity {
+                    namespace: "ns".into(),
+                    name: "tap".into(),
+                    uid: "uid".into(),
+                },
+                capture: "first".into(),
+                is_same_flow,
+                from_ns: 4 * SECOND_NS,
+                until_ns: 5 * SECOND_NS,
+                comment: None,
+            };
+            let (Ok(coverage) | Err(coverage)) = event.join(&window, &request);
+            coverage.from_ns <= request.from_ns
+        };
+        assert_eq!([true, false].map(covers), [true, true]);
+        let cut = Gap::new(OmissionCause::OnlyOtherFlowStarts, 2 * SECOND_NS..9 * SECOND_NS);
+        window.cut_in_kernel.lock().push(cut);
+        assert_eq!([true, false].map(covers), [true, false]);
     }
 }

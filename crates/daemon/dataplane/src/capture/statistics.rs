@@ -1,8 +1,9 @@
 //! The statistics block at the end of a file: the loss balance as numbers and as a comment.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
-use trawl_control::{DiskPart, LossBalance};
+use trawl_control::{DiskPart, LossBalance, Omission};
 use trawl_history::RingAndNic;
 use trawl_pcapng::write::{self, InterfaceStatistics};
 
@@ -16,6 +17,7 @@ pub(crate) fn block(
     window_ns: Range<u64>,
     balance: &LossBalance,
     disk: Option<&DiskPart>,
+    omissions: &[Omission],
     clock: &str,
 ) -> Vec<u8> {
     let interface_dropped = balance.lost_nic.filter(|_| measured.nic);
@@ -26,7 +28,9 @@ pub(crate) fn block(
     let length = comment_of(&LONGEST, "").len() + CLOCK_BYTES + room;
     let note = disk.map(|disk| format!("; {disk}")).unwrap_or_default();
     let length = length + disk.map_or(0, |_| DISK_NOTE_BYTES);
-    let comment = format!("{:length$}", comment_of(balance, clock) + &note);
+    // Real counts leave far more room than the omissions need.
+    let comment = comment_of(balance, clock) + &note + &omissions_note(omissions);
+    let comment = format!("{comment:length$.length$}");
     write::interface_statistics(&InterfaceStatistics {
         comment: &comment,
         start_ns: window_ns.start,
@@ -41,7 +45,7 @@ pub(crate) fn block(
 
 /// Length of the block in bytes.
 pub(crate) fn length(measured: MeasuredLosses) -> u64 {
-    block(measured, 0..0, &LONGEST, None, "").len() as u64
+    block(measured, 0..0, &LONGEST, None, &[], "").len() as u64
 }
 
 /// What a part from disk adds to the block.
@@ -70,9 +74,45 @@ fn comment_of(balance: &LossBalance, clock: &str) -> String {
     format!("{balance}; stamps: {clock:.CLOCK_BYTES$}")
 }
 
+/// For readers without the manifest, to whom a balance without losses would suggest a complete file.
+fn omissions_note(omissions: &[Omission]) -> String {
+    let causes = BTreeSet::from_iter(omissions.iter().map(|omission| format!("{:?}", omission.cause)));
+    match causes.is_empty() {
+        true => String::new(),
+        false => format!("; may lack more: {}", Vec::from_iter(causes).join(", ")),
+    }
+}
+
 #[cfg(test)]
 mod tests {
+    use trawl_control::OmissionCause::{self, BulkCut, NotRecorded};
+    use trawl_history::archive::Gap;
+
     use super::*;
+
+    fn omitted<const N: usize>(causes: [OmissionCause; N]) -> Vec<Omission> {
+        let gaps = causes.into_iter().zip((0..).step_by(10));
+        crate::gaps::omissions(gaps.map(|(cause, ns)| Gap::new(cause, ns..ns + 1)).collect())
+    }
+
+    #[test]
+    fn the_comment_names_each_cause_of_an_omission_once() {
+        let measured = MeasuredLosses {
+            ring: true,
+            nic: true,
+        };
+        let omissions = omitted([BulkCut, NotRecorded, BulkCut]);
+        let written = block(
+            measured,
+            1..2,
+            &LossBalance::default(),
+            None,
+            &omissions,
+            "kernel-realtime",
+        );
+        assert!(String::from_utf8_lossy(&written).contains("; may lack more: BulkCut, NotRecorded "));
+        assert_eq!(written.len() as u64, length(measured));
+    }
 
     #[test]
     fn the_block_has_the_announced_length_for_all_values() {
@@ -82,7 +122,8 @@ mod tests {
             balance.lost_ring = Some(0);
             balance.seen = 0;
             let announced = length(measured);
-            let written = |b: &LossBalance| block(measured, 1..2, b, None, "kernel-realtime").len() as u64;
+            let written =
+                |b: &LossBalance| block(measured, 1..2, b, None, &[], "kernel-realtime").len() as u64;
             assert_eq!(written(&balance), announced);
             balance.lost_nic = None;
             balance.lost_ring = None;
@@ -101,7 +142,14 @@ mod tests {
                 has_uncounted_losses: true,
                 ..DiskPart::default()
             };
-            let longest = block(measured, 1..2, &LONGEST, Some(&disk), &"c".repeat(CLOCK_BYTES));
+            let longest = block(
+                measured,
+                1..2,
+                &LONGEST,
+                Some(&disk),
+                &omitted([BulkCut]),
+                &"c".repeat(CLOCK_BYTES),
+            );
             assert_eq!(longest.len(), announced as usize + DISK_NOTE_BYTES);
         }
     }

@@ -164,6 +164,15 @@ impl Window {
         self.room.load(Ordering::Relaxed)
     }
 
+    /// The end of the cuts that the file states as no fault of its event's flow.
+    pub fn others_uncut_ns(&self) -> u64 {
+        let cuts = self.cut_in_kernel.lock();
+        let of_others = cuts
+            .iter()
+            .filter(|gap| gap.cause == trawl_control::OmissionCause::OnlyOtherFlowStarts);
+        of_others.map(|gap| gap.period.end).max().unwrap_or(0)
+    }
+
     pub fn notes(&self) -> CaptureNotes {
         let mut notes = self.event.as_ref().map(EventCapture::notes).unwrap_or_default();
         notes.omissions.splice(..0, self.earlier_omissions.lock().clone());

@@ -235,7 +235,8 @@ impl Writer {
             begun_ns: self.window.begun_ns,
         };
         let clock_source = self.summaries.first().map_or("unknown", |p| p.clock_source);
-        let (ended, on_end) = destination.finish(self.counts(), start, ending, clock_source);
+        let omissions = self.window.notes().omissions;
+        let (ended, on_end) = destination.finish(self.counts(), start, ending, &omissions, clock_source);
         if let Some(event) = &self.window.event {
             event.finish(ended.stop_reason == StopReason::Error);
         }

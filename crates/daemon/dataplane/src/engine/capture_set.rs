@@ -12,7 +12,7 @@ pub(crate) struct CaptureSet {
     /// The filters of the groups, in their order. `None` after a group was added or removed.
     filters: Option<FilterSet>,
     /// Made with `filters`. The captures of alerts name hosts, so most frames need no filter.
-    hosts: Option<HostFilter>,
+    hosts: HostFilter,
     /// Number of frames that were offered.
     frames: u64,
     /// The earliest end among the open windows, so that each frame needs one comparison, not one per capture.
@@ -39,7 +39,7 @@ impl CaptureSet {
         Self {
             groups: Vec::new(),
             filters: None,
-            hosts: None,
+            hosts: HostFilter::default(),
             frames: 0,
             next_end_ns: u64::MAX,
         }
@@ -111,11 +111,7 @@ impl CaptureSet {
             self.hosts = HostFilter::of_filters(filters.clone());
             FilterSet::new(filters.cloned().collect())
         });
-        if self
-            .hosts
-            .as_ref()
-            .is_some_and(|hosts| !hosts.may_match(frame.bytes))
-        {
+        if !self.hosts.may_match(frame.bytes) {
             return;
         }
         if filters.needs_selection(frame.bytes) {

@@ -12,8 +12,8 @@ use crate::ring::history::{Position, QueueHistory};
 pub(crate) struct HistorySurvey {
     /// The filter of the capture.
     pub selection: Selection,
-    /// Of that filter.
-    pub hosts: Option<HostFilter>,
+    /// The hosts that this filter needs.
+    pub hosts: HostFilter,
     /// The most bytes that are kept of a frame.
     pub snaplen: usize,
     pub from_ns: u64,
@@ -39,10 +39,7 @@ impl HistorySurvey {
         let mut has_passed_end = false;
         history.visit(at, limit, &mut |frame| {
             has_passed_end = frame.stamp_ns >= self.until_ns;
-            let may_match = self
-                .hosts
-                .as_ref()
-                .is_none_or(|hosts| hosts.may_match(frame.bytes));
+            let may_match = self.hosts.may_match(frame.bytes);
             if !has_passed_end && may_match && self.selection.keeps(frame.bytes, frame.wire_length) {
                 let bytes = write::packet_length(frame.bytes.len().min(self.snaplen), queue);
                 self.survey.add(frame, bytes as u64);

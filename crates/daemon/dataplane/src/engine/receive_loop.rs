@@ -141,7 +141,7 @@ pub(crate) struct ReceiveLoop {
     shunter: Shunter,
     cut_log: CutLog,
     load: LinkLoad,
-    /// Of the tap.
+    /// The number of the tap's queues.
     queue_count: usize,
     feed_pressure: FeedPressure,
     samples: LossSamples,
@@ -395,7 +395,7 @@ impl ReceiveLoop {
             Command::Capture(start, reply) => {
                 let mut sink = CaptureSink::new(start.window, start.out, &mut self.pool);
                 sink.earlier_shunted = self.lift_all_shunts();
-                self.tell_of_cuts(&sink.window, &start.filter, start.from_ns);
+                self.record_cut_gaps(&sink.window, &start.filter, start.from_ns);
                 if start.drop_duplicates {
                     sink.drop_duplicates(&self.pool);
                 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use rustix::event::{PollFd, Timespec, poll};
 
 use super::receive_loop::{ReceiveLoop, StepOutcome};
-use crate::ring::queue::Waiting;
+use crate::ring::queue::RingBacklogLevel;
 use crate::{clock, cpu};
 
 /// How long the thread leaves its core to writers that it outruns.
@@ -81,8 +81,8 @@ impl ReceiveThread {
     fn gather(&mut self, delay: Duration) {
         std::thread::sleep(delay);
         for _ in 0..FURTHER_DELAYS {
-            let waiting = self.queues.iter_mut().map(ReceiveLoop::waiting).max();
-            if waiting != Some(Waiting::Few) || self.poll(false, delay) {
+            let backlog = self.queues.iter_mut().map(ReceiveLoop::backlog_level).max();
+            if backlog != Some(RingBacklogLevel::Few) || self.poll(false, delay) {
                 break;
             }
         }

@@ -73,18 +73,16 @@ impl CutLog {
         self.0.values().map(|flow| flow.period.end).max().unwrap_or(0)
     }
 
-    pub fn gap_of(&self, tag: FlowTag) -> Option<Gap> {
+    pub fn gap_of_flow(&self, tag: FlowTag) -> Option<Gap> {
         let flow = self.0.get(&tag)?;
         Some(Gap::new(OmissionCause::BulkCut, flow.period.clone()))
     }
 
     /// The part of a window in which flows were cut that a filter may match.
-    pub fn gap_for(&self, filter: &Filter, window: &Range<u64>) -> Option<Gap> {
+    pub fn gap_matching(&self, filter: &Filter, window: &Range<u64>) -> Option<Gap> {
         let (hosts, mut found) = (HostFilter::of_filters([filter].into_iter()), None::<Gap>);
-        let is_wanted = |head: &Vec<u8>| {
-            hosts.as_ref().is_none_or(|hosts| hosts.may_match(head))
-                && filter.may_match_flow_of(head, head.len() as u32)
-        };
+        let is_wanted =
+            |head: &Vec<u8>| hosts.may_match(head) && filter.may_match_flow_of(head, head.len() as u32);
         for flow in self.0.values() {
             let Some(period) = gaps::overlap(&flow.period, window) else {
                 continue;

@@ -104,13 +104,15 @@ fn capture_learns_only_of_the_cuts_that_its_filter_may_match() {
         ("host 192.0.2.99".into(), false),
     ] {
         let filter = blocking::until("it compiles", || trawl_filter::compile(&text), Result::is_ok).unwrap();
-        let period = log.gap_for(&filter, &(0..3_500_000_000)).map(|gap| gap.period);
+        let period = log
+            .gap_matching(&filter, &(0..3_500_000_000))
+            .map(|gap| gap.period);
         assert_eq!(
             period,
             is_stated.then_some(1_500_000_000..3_500_000_000),
             "{text}"
         );
-        assert_eq!(log.gap_for(&filter, &(4 * SECOND_NS..u64::MAX)), None);
+        assert_eq!(log.gap_matching(&filter, &(4 * SECOND_NS..u64::MAX)), None);
     }
 }
 
@@ -123,7 +125,7 @@ fn full_log_refuses_flows_until_the_history_has_left_the_old_ones() {
     assert!((0..MAX_FLOWS).all(|number| add(&mut log, number, &frame, 5)));
     assert!(!add(&mut log, MAX_FLOWS, &frame, 5) && add(&mut log, 0, &frame, SECOND_NS));
     log.forget_before(SECOND_NS + 1);
-    let kept = [0, 1].map(|number| log.gap_of(FlowTag::of(number << 16)).map(|gap| gap.period));
+    let kept = [0, 1].map(|number| log.gap_of_flow(FlowTag::of(number << 16)).map(|gap| gap.period));
     assert_eq!(kept, [Some(5..2 * SECOND_NS), None]);
     assert!(add(&mut log, MAX_FLOWS, &frame, 5));
 }

@@ -36,8 +36,8 @@ pub(super) struct AnalyzerPressure {
 }
 
 impl AnalyzerPressure {
-    /// The plain text that its feed drops, if it reads and still falls so far behind.
-    pub fn losing(&mut self, backlog: RingBacklog) -> Option<Priority> {
+    /// The highest priority of plain text that its feed drops, if the analyzer reads and still falls so far behind.
+    pub fn dropped_priority(&mut self, backlog: RingBacklog) -> Option<Priority> {
         let is_reading = std::mem::replace(&mut self.read_bytes, backlog.read_bytes) != backlog.read_bytes;
         let fill = Fill {
             unread: if is_reading { backlog.unread_bytes } else { 0 },
@@ -70,22 +70,22 @@ impl FeedPressure {
             return self.level;
         }
         self.checked_ns = now_ns;
-        let mut losing = Vec::new();
+        let mut dropped = Vec::new();
         self.analyzers.retain_mut(|(gauge, analyzer)| {
             let backlog = gauge.fullest_ring();
-            losing.extend(backlog.and_then(|backlog| analyzer.losing(backlog)));
+            dropped.extend(backlog.and_then(|backlog| analyzer.dropped_priority(backlog)));
             backlog.is_some()
         });
-        self.level = dispensable(&losing, readers)
+        self.level = shared_drop_level(&dropped, readers)
             .filter(|_| self.cpu.is_found(Instant::now(), cpu_wait::of_this_thread));
         self.level
     }
 }
 
 /// What all readers lose anyway. While one keeps up, the others can cost it only what no analyzer can read.
-pub(super) fn dispensable(losing: &[Priority], readers: usize) -> Option<Priority> {
-    let least = losing.iter().copied().min()?;
-    Some(if losing.len() >= readers {
+pub(super) fn shared_drop_level(dropped: &[Priority], readers: usize) -> Option<Priority> {
+    let least = dropped.iter().copied().min()?;
+    Some(if dropped.len() >= readers {
         least
     } else {
         Priority::EncryptedBulk

@@ -6,7 +6,6 @@
 use trawl_filter::flow_table::{Allowance, FlowMark, TrackedFrame};
 
 use super::Priority;
-use super::hold::Hold;
 use super::log::ShuntLog;
 use super::pressure::Pressure;
 use crate::flow_tag::{FlowTag, TagMap};
@@ -32,9 +31,8 @@ struct FastFlow {
 #[derive(Debug, Default)]
 pub(crate) struct Shunter {
     ring: Pressure,
-    hold: Hold,
     now_ns: u64,
-    /// The highest priority whose flows are named now. A single backlog that shrinks costs no further flow.
+    /// The highest priority whose flows are named now. A backlog that shrinks costs no further flow.
     level: Option<Priority>,
     /// The flows that were named in this second.
     named: Vec<(FlowTag, ShuntSlot)>,
@@ -45,9 +43,12 @@ pub(crate) struct Shunter {
 }
 
 impl Shunter {
-    /// Takes the state of the buffers before a batch is received. In a new second, the named flows must be released first.
-    pub fn observe(&mut self, ring: Fill, for_analyzers: Option<Priority>, now_ns: u64) {
-        if !whole_second(self.now_ns).contains(&now_ns) {
+    /// Takes the state of the buffers before a batch is received. In another second, returns the slots of all named flows, which
+    /// the caller must lift: the kernel ends a shunt by another clock, which a step of this one does not move.
+    pub fn observe(&mut self, ring: Fill, for_analyzers: Option<Priority>, now_ns: u64) -> Vec<ShuntSlot> {
+        let mut released = Vec::new();
+        if !self.is_current(now_ns) {
+            released.extend(self.release(|_| true));
             self.fast.retain(|_, flow| {
                 flow.is_spared = false;
                 now_ns.abs_diff(flow.seen_ns) < FAST_KEPT_NS
@@ -55,12 +56,13 @@ impl Shunter {
         }
         self.now_ns = now_ns;
         let for_ring = self.ring.observe(ring, Priority::EncryptedBulk);
-        self.level = self.hold.level(for_analyzers.max(for_ring), now_ns);
+        self.level = for_analyzers.max(for_ring);
+        released
     }
 
     /// Takes each frame of the queue. Returns why its flow should be shunted, unless something wants it.
     #[inline]
-    pub fn is_due(&mut self, tag: FlowTag, tracked: &TrackedFrame) -> Option<ShuntReason> {
+    pub fn shunt_reason(&mut self, tag: FlowTag, tracked: &TrackedFrame) -> Option<ShuntReason> {
         match tracked.allowance {
             Allowance::Within => {
                 if tracked.offset == 0 {
@@ -74,7 +76,7 @@ impl Shunter {
         }
         let reason = if self.unwanted.has(tracked.mark) {
             ShuntReason::Unwanted
-        } else if self.gives_up(tracked.mark) {
+        } else if self.is_shed(tracked.mark) {
             ShuntReason::Overload
         } else {
             return None;
@@ -85,8 +87,17 @@ impl Shunter {
 
     /// Whether the overload costs a flow with this mark.
     #[inline]
-    pub fn gives_up(&self, mark: FlowMark) -> bool {
+    fn is_shed(&self, mark: FlowMark) -> bool {
         Some(Priority::of(mark)) <= self.level
+    }
+
+    /// Takes a flow that cannot be cut, because the log of cuts has no room. Only an overload can still shunt it.
+    pub fn reason_without_cut(&mut self, tag: FlowTag, mark: FlowMark) -> Option<ShuntReason> {
+        let reason = self.is_shed(mark).then_some(ShuntReason::Overload);
+        if reason.is_none() {
+            self.spare(tag);
+        }
+        reason
     }
 
     fn note_fast(&mut self, tag: FlowTag) {

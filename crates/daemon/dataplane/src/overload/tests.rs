@@ -4,11 +4,11 @@ use trawl_feed::RingBacklog;
 use trawl_filter::flow_table::{Allowance, FlowMark, TrackedFrame};
 
 use super::log::{MAX_FLOWS, ShuntLog};
-use super::pressure::{AnalyzerPressure, dispensable};
+use super::pressure::{AnalyzerPressure, shared_drop_level};
 use super::shunter::GRACE_NS;
 use super::*;
 use crate::flow_tag::FlowTag;
-use crate::ring::shunt::{Fill, ShuntReason};
+use crate::ring::shunt::{Fill, ShuntReason, ShuntSlot};
 
 const SECOND: u64 = 1_000_000_000;
 const MARKS: [(bool, u32); 3] = [(true, 50_000), (false, 2 << 20), (false, 50_000)];
@@ -43,7 +43,8 @@ fn due(shunter: &mut Shunter, percents: &[u64], is_starved: bool, now_ns: u64) -
         shunter.observe(fill, is_starved.then_some(Priority::EncryptedBulk), now_ns);
     }
     [0, 1, 2].map(|number| {
-        shunter.is_due(tag(number), &fast(number, Allowance::FirstBeyond, 100)) == Some(ShuntReason::Overload)
+        shunter.shunt_reason(tag(number), &fast(number, Allowance::FirstBeyond, 100))
+            == Some(ShuntReason::Overload)
     })
 }
 
@@ -81,9 +82,53 @@ fn flow_is_spared_until_the_end_of_the_second() {
     let mut shunter = with_old_flows();
     due(&mut shunter, &[100, 100], false, SECOND);
     shunter.spare(tag(1));
-    assert_eq!(shunter.is_due(tag(1), &fast(1, Allowance::Beyond, 100)), None);
-    assert!(shunter.is_due(tag(0), &fast(0, Allowance::Beyond, 100)).is_some());
+    assert_eq!(
+        shunter.shunt_reason(tag(1), &fast(1, Allowance::Beyond, 100)),
+        None
+    );
+    assert!(
+        shunter
+            .shunt_reason(tag(0), &fast(0, Allowance::Beyond, 100))
+            .is_some()
+    );
     assert_eq!(due(&mut shunter, &[100], false, 2 * SECOND), [true; 3]);
+}
+
+#[test]
+fn named_flows_are_released_in_any_other_second_also_after_a_step_back() {
+    let empty = Fill {
+        unread: 0,
+        capacity: 800,
+    };
+    for (now_ns, is_released) in [
+        (6 * SECOND - 1, false),
+        (6 * SECOND, true),
+        (5 * SECOND - 1, true),
+    ] {
+        let mut shunter = Shunter::default();
+        shunter.observe(empty, None, 5 * SECOND + 7);
+        shunter.note_named(tag(0), ShuntSlot(3));
+        let expected = Vec::from_iter(is_released.then_some(ShuntSlot(3)));
+        assert_eq!(shunter.observe(empty, None, now_ns), expected, "{now_ns}");
+    }
+}
+
+#[test]
+fn flow_without_room_in_the_log_of_cuts_is_shunted_only_by_an_overload() {
+    let selection = crate::feed::Selection {
+        cut_off_bytes: Some(1000),
+        ..Default::default()
+    };
+    let frame = fast(1, Allowance::Beyond, 100);
+    for (percents, expected) in [([0, 0], None), ([100, 100], Some(ShuntReason::Overload))] {
+        let mut shunter = with_old_flows();
+        shunter.unwanted = crate::kernel_cut::UnwantedBulk::of([&selection].into_iter());
+        due(&mut shunter, &percents, false, SECOND);
+        assert_eq!(shunter.shunt_reason(tag(1), &frame), Some(ShuntReason::Unwanted));
+        assert_eq!(shunter.reason_without_cut(tag(1), frame.mark), expected);
+        // A flow that stays is not judged again for each of its frames.
+        assert_eq!(shunter.shunt_reason(tag(1), &frame).is_some(), expected.is_some());
+    }
 }
 
 #[test]
@@ -91,10 +136,13 @@ fn young_and_slow_flows_are_not_shunted() {
     let mut shunter = with_old_flows();
     assert_eq!(due(&mut shunter, &[100, 100], false, GRACE_NS - 1), [false; 3]);
     assert_eq!(due(&mut shunter, &[100], false, GRACE_NS), [true; 3]);
-    assert_eq!(shunter.is_due(tag(0), &fast(0, Allowance::Within, 200)), None);
+    assert_eq!(
+        shunter.shunt_reason(tag(0), &fast(0, Allowance::Within, 200)),
+        None
+    );
     let on_the_same_ports = [(Allowance::Within, 0), (Allowance::FirstBeyond, 200)];
     for (allowance, offset) in on_the_same_ports {
-        assert_eq!(shunter.is_due(tag(0), &fast(0, allowance, offset)), None);
+        assert_eq!(shunter.shunt_reason(tag(0), &fast(0, allowance, offset)), None);
     }
 }
 
@@ -113,7 +161,7 @@ fn analyzer_that_is_stopped_or_catches_up_causes_no_shunt() {
                 unread_bytes: 8 * percent,
                 ring_bytes: 800,
             };
-            analyzer.losing(backlog).is_some()
+            analyzer.dropped_priority(backlog).is_some()
         });
         assert_eq!(found, is_losing, "{readings:?}");
     }
@@ -122,44 +170,18 @@ fn analyzer_that_is_stopped_or_catches_up_causes_no_shunt() {
 #[test]
 fn plain_bulk_is_shunted_for_analyzers_only_if_every_reader_loses_it() {
     use Priority::{BeyondDepth, Bulk, EncryptedBulk};
-    for (losing, readers, expected) in [
+    for (dropped, readers, expected) in [
         (&[][..], 1, None),
         (&[Bulk], 1, Some(Bulk)),
         (&[Bulk], 2, Some(EncryptedBulk)),
         (&[Bulk, BeyondDepth], 2, Some(BeyondDepth)),
     ] {
-        assert_eq!(dispensable(losing, readers), expected, "{losing:?} of {readers}");
+        assert_eq!(
+            shared_drop_level(dropped, readers),
+            expected,
+            "{dropped:?} of {readers}"
+        );
     }
-}
-
-#[test]
-fn lasting_overload_rarely_needs_a_backlog_and_a_single_one_leaves_no_shunt() {
-    // The ring fills in each second of the overload that begins without a shunt.
-    let run = |overloaded: &dyn Fn(u64) -> bool| {
-        let (mut shunter, mut backlogs, mut held) = (with_old_flows(), vec![], vec![]);
-        for second in 1..80 {
-            if due(&mut shunter, &[0], false, second * SECOND)[1] {
-                held.push(second);
-            } else if overloaded(second) {
-                backlogs.push(second);
-                assert!(due(&mut shunter, &[80, 80], false, second * SECOND + 1)[1]);
-            }
-        }
-        (backlogs, held.last().copied())
-    };
-    assert_eq!(
-        run(&|second| second % 10 == 0),
-        (vec![10, 20, 30, 40, 50, 60, 70], None)
-    );
-    assert_eq!(run(&|second| second < 40), (vec![1, 2, 4, 9, 26], Some(42)));
-}
-
-#[test]
-fn backlog_across_the_end_of_a_second_is_a_single_one() {
-    let mut shunter = with_old_flows();
-    assert!(due(&mut shunter, &[80, 80], false, 2 * SECOND - 1)[1]);
-    assert!(due(&mut shunter, &[80], false, 2 * SECOND + 1)[1]);
-    assert_eq!(due(&mut shunter, &[0], false, 2 * SECOND + 2), [false; 3]);
 }
 
 #[test]

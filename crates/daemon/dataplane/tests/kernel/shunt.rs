@@ -4,6 +4,7 @@
 
 use std::io;
 use std::os::fd::BorrowedFd;
+use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
@@ -12,12 +13,13 @@ use trawl_control::{ChecksumAlgorithm, StopReason};
 use trawl_dataplane::buffers::batch::BatchedPacket;
 use trawl_dataplane::feed::{Selected, Selection};
 use trawl_dataplane::ring::history::QueueHistory;
-use trawl_dataplane::ring::queue::{Frame, Losses, ReceivedTotals, Waiting};
+use trawl_dataplane::ring::queue::{Frame, Losses, ReceivedTotals, RingBacklogLevel};
 use trawl_dataplane::ring::shunt::{Shunt, ShuntReason, ShuntSlot};
 use trawl_dataplane::ring::{Ring, xdp};
 use trawl_dataplane::{CaptureSpec, Engine, FeedOutput, History, MirrorInterface, SendReport, clock};
 use trawl_filter::{Flow, decode};
 use trawl_fixtures::wait::TIMEOUT;
+use trawl_history::{Directory, DiskRing, RingOwner, Settings};
 use trawl_traffic::conversation::Side::{Client, Server};
 use trawl_traffic::conversation::{Connection, Packet, ethernet, fragments};
 use trawl_traffic::sender::packet::PacketSender;
@@ -264,7 +266,7 @@ fn backlog_reaches_the_last_limit_before_a_frame_is_lost() {
         while link.shunt().fill().unread < sent {
             assert!(began.elapsed() < TIMEOUT, "frame {sent} of {wanted} has vanished");
         }
-        let is_due = link.opened.queues[0].ring.waiting() == Waiting::Due;
+        let is_due = link.opened.queues[0].ring.backlog_level() == RingBacklogLevel::Due;
         assert_eq!(is_due, sent >= capacity / 16);
     }
     assert_eq!(link.opened.queues[0].losses().unwrap().ring, Some(0));
@@ -398,6 +400,23 @@ impl FeedOutput for Counting {
 
 #[test]
 fn kernel_cuts_for_a_feed_until_another_wants_the_flow() {
+    cut_until_wanted(None);
+}
+
+#[test]
+fn kernel_cuts_nothing_for_a_history_on_disk_whose_writer_has_not_begun() {
+    let path = tempfile::tempdir().unwrap();
+    let directory = Directory::open(path.path(), Settings::smallest([1; 32].into())).unwrap();
+    let [interface, namespace, name] = [NEAR, "test", "test"].map(String::from);
+    cut_until_wanted(Some(&directory.ring(RingOwner {
+        interface,
+        namespace,
+        name,
+    })));
+}
+
+/// The flow is wanted by this history on disk, or else by a second feed.
+fn cut_until_wanted(disk: Option<&Arc<DiskRing>>) {
     let (_network, options) = (enter_network(), history(8 << 20));
     let rings = xdp::open(&MirrorInterface(NEAR.parse().unwrap()), &options).unwrap();
     let engine = Engine::start(rings, &History::new(&NEAR.parse().unwrap(), &options).unwrap()).unwrap();
@@ -430,12 +449,19 @@ fn kernel_cuts_for_a_feed_until_another_wants_the_flow() {
         assert!(began.elapsed() < TIMEOUT, "{:?}", engine.counters());
         sent += send(50);
     }
-    let uncut = feed(None);
+    let uncut = disk.is_none().then(|| feed(None));
+    if let Some(ring) = disk {
+        engine.ensure_disk_writer(ring, false).unwrap();
+    }
+    let ring_packets = engine.counters().received();
     let receives = || {
         sent += send(1);
-        uncut.status().packets
+        match &uncut {
+            Some(feed) => feed.status().packets > 0,
+            None => engine.counters().received() > ring_packets + 10,
+        }
     };
-    blocking::until("the new feed receives", receives, |packets| *packets > 0);
+    blocking::until_true("the flow is received again", receives);
     let settled = |sent: u64| {
         let counters = blocking::until("all is counted", || engine.counters(), |now| now.packets == sent);
         assert_eq!(

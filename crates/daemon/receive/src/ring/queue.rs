@@ -117,9 +117,9 @@ impl Losses {
     }
 }
 
-/// The frames in a ring, the least urgent first.
+/// How many frames wait in a ring, the least urgent level first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Waiting {
+pub enum RingBacklogLevel {
     None,
     /// So few that the ring still has room for nearly any burst of one [`Ring::batch_delay`].
     Few,
@@ -156,8 +156,8 @@ pub trait Ring: std::fmt::Debug + Send {
     }
 
     /// How many frames wait. A ring that cannot tell is always due.
-    fn waiting(&mut self) -> Waiting {
-        Waiting::Due
+    fn backlog_level(&mut self) -> RingBacklogLevel {
+        RingBacklogLevel::Due
     }
 
     /// False once the interface has left the network namespace. The ring then receives and counts nothing, even after the

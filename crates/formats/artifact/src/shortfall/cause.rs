@@ -160,6 +160,7 @@ pub(super) fn of_omission(cause: OmissionCause) -> (Class, Shape, Scope) {
             (C::HistoryTooShort, S::Thinned, AllFlows)
         }
         O::OnlyOtherFlowStarts => (C::Expected, S::Thinned, OtherFlows),
+        O::CutUntilStart => (C::Expected, S::Thinned, AllFlows),
         O::NotArchived => (C::PacketsLost, S::Unrecorded, EventFlow),
         O::SequenceGap => (C::PacketsLost, S::LeftOut, EventFlow),
         O::OpeningMissing => (C::HistoryTooShort, S::Opening, EventFlow),

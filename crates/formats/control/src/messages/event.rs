@@ -121,7 +121,7 @@ pub enum OmissionCause {
     ReadTimedOut,
     /// The complete history did not reach that far, so the file has at most the starts of flows and slow flows.
     OnlyFlowStarts,
-    /// The same, but the event's flow lacks nothing.
+    /// Like `OnlyFlowStarts` or `BulkCut`, but only other flows than the event's lack packets.
     OnlyOtherFlowStarts,
     /// The archive's limit for the flow, or the size limit of the file, was reached.
     FlowLimit,

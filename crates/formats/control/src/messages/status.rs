@@ -398,6 +398,14 @@ pub struct Counters {
     pub nic_losses: NicLossKinds,
 }
 
+impl Counters {
+    /// The frames that went through the receive ring.
+    #[must_use]
+    pub fn received(&self) -> u64 {
+        self.packets.saturating_sub(self.cut_in_kernel.unwrap_or(0))
+    }
+}
+
 /// Frames lost in a NIC, by cause. `None` means that the driver has no counter for that cause alone.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

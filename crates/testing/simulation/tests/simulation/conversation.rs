@@ -426,3 +426,22 @@ pub fn random(number: u8, start_ns: u64, is_unusual: bool, rng: &mut Rng) -> Con
     }
     hosts.conversation
 }
+
+/// A download of so many segments with `bytes` each. UDP has twice as many datagrams of half that size.
+pub fn download(host: u8, protocol: u8, (segments, bytes): (usize, usize), start_ns: u64) -> Conversation {
+    let tuple = Tuple {
+        addresses: [[10, 0, 0, host].into(), [198, 51, 100, 1].into()],
+        protocol,
+        ports: Some([40_000, 443]),
+    };
+    let mut hosts = Hosts::new(tuple, start_ns);
+    if protocol == TCP {
+        hosts.handshake(0);
+        (0..segments).for_each(|_| hosts.send_acknowledged(1, bytes));
+        hosts.close(0);
+    } else {
+        (0..2 * segments).for_each(|_| hosts.send_datagram(1, bytes / 2));
+    }
+    hosts.conversation.needs_complete_history = segments > 10;
+    hosts.conversation
+}

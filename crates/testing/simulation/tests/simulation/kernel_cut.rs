@@ -5,36 +5,18 @@ use std::ops::Range;
 use fastrand::Rng;
 use trawl_artifact::omission::OmissionCause;
 
-use crate::conversation::Hosts;
+use crate::conversation::download;
 use crate::export::ExportedFile;
 use crate::generate;
 use crate::run::{Report, run};
 use crate::scenario::Disturbance::{CuttingFeed, UncutFeed};
-use crate::scenario::{Alert, BOOT_NS, Capture, CaptureKind, Conversation, MS, SECOND, Scenario};
-use crate::wire::{TCP, Tuple, UDP};
+use crate::scenario::{Alert, BOOT_NS, Capture, CaptureKind, MS, SECOND, Scenario};
+use crate::wire::{TCP, UDP};
 
 const START_NS: u64 = BOOT_NS + 100 * SECOND;
 const ALL_THE_TIME: Range<u64> = START_NS..START_NS + 10 * SECOND;
 /// The kernel has cut the transfer for more than a second by then.
 const LATE_NS: u64 = START_NS + 4500 * MS;
-
-fn conversation(host: u8, protocol: u8, segments: usize, start_ns: u64) -> Conversation {
-    let tuple = Tuple {
-        addresses: [[10, 0, 0, host].into(), [198, 51, 100, host].into()],
-        protocol,
-        ports: Some([40_000, 443]),
-    };
-    let mut hosts = Hosts::new(tuple, start_ns);
-    if protocol == TCP {
-        hosts.handshake(0);
-        (0..segments).for_each(|_| hosts.send_acknowledged(1, 1400));
-        hosts.close(0);
-    } else {
-        (0..2 * segments).for_each(|_| hosts.send_datagram(1, 700));
-    }
-    hosts.conversation.needs_complete_history = segments > 10;
-    hosts.conversation
-}
 
 fn scenario(protocol: u8) -> Scenario {
     Scenario {
@@ -45,8 +27,8 @@ fn scenario(protocol: u8) -> Scenario {
         has_history_on_disk: false,
         captures: vec![],
         conversations: vec![
-            conversation(1, protocol, 2800, START_NS),
-            conversation(2, TCP, 5, LATE_NS - 300 * MS),
+            download(1, protocol, (2800, 1400), START_NS),
+            download(2, TCP, (5, 1400), LATE_NS - 300 * MS),
         ],
         alerts: vec![],
         disturbances: vec![(CuttingFeed, ALL_THE_TIME)],
@@ -157,13 +139,13 @@ fn capture_ends_the_cut_at_once_and_states_it_only_for_its_own_flows() {
 }
 
 #[test]
-fn capture_of_an_event_is_blamed_only_for_the_past_that_it_wants_of_other_flows() {
+fn cut_of_another_flow_is_no_fault_of_an_event_and_is_stated_only_where_that_was_wanted() {
     for (others_pre_trigger_ns, is_stated) in [(0, false), (2 * SECOND, true)] {
         let mut scenario = scenario(TCP);
         scenario
             .disturbances
             .push((UncutFeed, LATE_NS - 600 * MS..ALL_THE_TIME.end));
-        scenario.conversations[1] = conversation(2, TCP, 5, LATE_NS + 700 * MS);
+        scenario.conversations[1] = download(2, TCP, (5, 1400), LATE_NS + 700 * MS);
         let start_ns = LATE_NS + 800 * MS;
         scenario.alerts = vec![alert(&scenario, 1, start_ns)];
         scenario.captures = vec![Capture {
@@ -178,7 +160,10 @@ fn capture_of_an_event_is_blamed_only_for_the_past_that_it_wants_of_other_flows(
             ..capture(1)
         }];
         let causes = causes(&truthful(&scenario).captures[0]);
-        assert_eq!(causes.contains(&OmissionCause::BulkCut), is_stated, "{causes:?}");
+        assert_eq!(
+            causes,
+            Vec::from_iter(is_stated.then_some(OmissionCause::OnlyOtherFlowStarts))
+        );
     }
 }
 

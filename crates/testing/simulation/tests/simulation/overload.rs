@@ -3,32 +3,14 @@
 use fastrand::Rng;
 use trawl_artifact::omission::OmissionCause;
 
-use crate::conversation::Hosts;
+use crate::conversation::download;
 use crate::generate;
 use crate::run::run;
 use crate::scenario::Disturbance::{Bulk, Overload};
-use crate::scenario::{Alert, BOOT_NS, Conversation, MS, SECOND, Scenario};
-use crate::wire::{TCP, Tuple, UDP};
+use crate::scenario::{Alert, BOOT_NS, MS, SECOND, Scenario};
+use crate::wire::{TCP, UDP};
 
 const START_NS: u64 = BOOT_NS + 100 * SECOND;
-
-fn conversation(host: u8, protocol: u8, segments: usize, start_ns: u64) -> Conversation {
-    let tuple = Tuple {
-        addresses: [[10, 0, 0, host].into(), [198, 51, 100, 1].into()],
-        protocol,
-        ports: Some([40_000, 443]),
-    };
-    let mut hosts = Hosts::new(tuple, start_ns);
-    if protocol == TCP {
-        hosts.handshake(0);
-        (0..segments).for_each(|_| hosts.send_acknowledged(1, 300));
-        hosts.close(0);
-    } else {
-        (0..2 * segments).for_each(|_| hosts.send_datagram(1, 150));
-    }
-    hosts.conversation.needs_complete_history = segments > 10;
-    hosts.conversation
-}
 
 fn scenario(protocol: u8, start_ns: u64) -> Scenario {
     Scenario {
@@ -39,8 +21,8 @@ fn scenario(protocol: u8, start_ns: u64) -> Scenario {
         has_history_on_disk: false,
         captures: vec![],
         conversations: vec![
-            conversation(1, protocol, 1000, start_ns),
-            conversation(2, TCP, 5, start_ns + SECOND),
+            download(1, protocol, (1000, 300), start_ns),
+            download(2, TCP, (5, 300), start_ns + SECOND),
         ],
         alerts: vec![],
         disturbances: vec![(Overload, START_NS..START_NS + 10 * SECOND)],

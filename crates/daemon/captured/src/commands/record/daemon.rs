@@ -22,7 +22,8 @@ pub(super) async fn record(
     let mut signals = Signals::new()?;
     print_attachment(&args, attachment);
     let trigger_ns = signals.wait_for_trigger(&args, Duration::ZERO).await?;
-    capture.trigger_ns = Some(trigger_ns);
+    // Without a time, the capture begins when the daemon has stopped cutting its flows.
+    capture.trigger_ns = Some(trigger_ns).filter(|_| args.wait || !args.pre.is_zero());
     let (mut replies, cancel) = client.capture(capture, &file).await?;
     let started = receive_started(&mut replies).await?;
     let mut progress = ProgressLine::new().await;

@@ -130,7 +130,7 @@ fn omission_line(omission: &Omission) -> String {
         (OmissionCause::OnlyFlowStarts, _) => {
             "THE HISTORY HAD ONLY THE STARTS OF FLOWS AND SLOW FLOWS".into()
         }
-        (OmissionCause::BulkCut, _) => "THE HISTORY DID NOT KEEP BULK THAT NO ANALYZER READS".into(),
+        (OmissionCause::BulkCut, _) => "THE KERNEL DROPPED THE BULK OF FLOWS THAT EVERY FEED CUTS,".into(),
         (OmissionCause::GaveWay, _) => "UNANSWERED FLOWS OR THE LOUDEST HOSTS GAVE WAY".into(),
         (OmissionCause::NotRecorded, _) => "NOTHING WAS RECORDED".into(),
         (_, Some(interface)) => format!("{interface} WAS DOWN OR SILENT"),

@@ -81,8 +81,9 @@ pub fn export(
         at_ns: backfill.period.end,
         message: None,
     };
-    let (mut ended, _) = destination.finish(Counts::default(), times, ending, "as recorded");
-    (ended.notes.omissions, ended.notes.unauthenticated) = (gaps::omissions(gaps), is_unauthenticated);
+    let omissions = gaps::omissions(gaps);
+    let (mut ended, _) = destination.finish(Counts::default(), times, ending, &omissions, "as recorded");
+    (ended.notes.omissions, ended.notes.unauthenticated) = (omissions, is_unauthenticated);
     Exported {
         requested_from_ns: window.start,
         covered_from_ns: backfill.period.start,

@@ -2,6 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
+use trawl_control::OmissionCause;
 use trawl_filter::{Conversation, Filter, Flow};
 
 use super::ReceiveLoop;
@@ -12,19 +13,17 @@ use crate::feed::sender::Feed;
 use crate::flow_tag::FlowTag;
 use crate::kernel_cut::UnwantedBulk;
 use crate::ring::flow_history::whole_second;
+use crate::ring::history::HistoryState;
 use crate::ring::queue::{Frame, Losses};
 use crate::ring::shunt::ShuntReason;
 
 impl ReceiveLoop {
     pub(super) fn observe_backlog(&mut self, now: u64) {
-        if !self.shunter.is_current(now) {
-            // The kernel's second ends by another clock, which a small step does not move.
-            self.lift_shunts(|_| true);
-        }
         if let Some(shunt) = self.ring.shunt() {
             let readers = self.feeds.len() + self.direct_feeds.len() + usize::from(self.has_history_on_disk);
             let for_analyzers = self.feed_pressure.level(readers, now);
-            self.shunter.observe(shunt.fill(), for_analyzers, now);
+            let released = self.shunter.observe(shunt.fill(), for_analyzers, now);
+            released.into_iter().for_each(|slot| shunt.lift(slot));
         }
     }
 
@@ -35,7 +34,7 @@ impl ReceiveLoop {
         };
         for (number, hash, tracked) in self.flows.batch() {
             let tag = FlowTag::of(hash);
-            let Some(reason) = self.shunter.is_due(tag, tracked) else {
+            let Some(reason) = self.shunter.shunt_reason(tag, tracked) else {
                 continue;
             };
             self.flows.index.read(&mut self.history, number, |frame| {
@@ -54,16 +53,17 @@ impl ReceiveLoop {
                     return self.shunter.spare(tag);
                 }
                 let reason = match reason {
-                    ShuntReason::Unwanted if self.cut_log.add(tag, frame) => reason,
-                    _ if self.shunter.gives_up(tracked.mark) => ShuntReason::Overload,
-                    _ => return,
+                    ShuntReason::Unwanted if !self.cut_log.add(tag, frame) => {
+                        self.shunter.reason_without_cut(tag, tracked.mark)
+                    }
+                    _ => Some(reason),
                 };
-                let Some(slot) = shunt.name(frame, reason) else {
+                let Some(slot) = reason.and_then(|reason| shunt.name(frame, reason)) else {
                     return;
                 };
                 self.shunter.note_named(tag, slot);
                 let period = frame.stamp_ns..whole_second(frame.stamp_ns).end;
-                if reason == ShuntReason::Overload && self.shunter.log.add(tag, period.clone()) {
+                if reason == Some(ShuntReason::Overload) && self.shunter.log.add(tag, period.clone()) {
                     self.totals.report().shunted = self.shunter.log.periods.all().to_vec();
                     if let Some(sink) = &self.archive {
                         sink.report_shunt(period);
@@ -78,11 +78,14 @@ impl ReceiveLoop {
         self.feeds.iter().map(|sink| &*sink.feed).chain(direct)
     }
 
-    /// Takes a new reading of the counters. The feeds count what the kernel has cut for them.
-    pub(super) fn count_cut(&mut self, before: Losses, losses: Losses, now: u64) {
+    /// The feeds count what the kernel has cut for them between two readings.
+    pub(super) fn count_cut(&self, before: Losses, losses: Losses) {
         let frames = losses.cut.frames.saturating_sub(before.cut.frames);
         self.all_feeds().for_each(|feed| feed.count_cut(frames));
-        let history = self.history.state();
+    }
+
+    /// Judges by the load of the link whether the kernel should go on cutting.
+    pub(super) fn review_cut(&mut self, losses: Losses, history: HistoryState, now: u64) {
         let bytes = self.totals.bytes.load(Ordering::Relaxed) + losses.cut.bytes;
         self.load
             .observe(now, bytes, history.budget_bytes / self.queue_count as u64);
@@ -100,15 +103,18 @@ impl ReceiveLoop {
     }
 
     /// Tells a capture, whose cuts were just lifted, what the history lacks of its past.
-    pub(super) fn tell_of_cuts(&self, window: &Window, filter: &Filter, from_ns: u64) {
+    pub(super) fn record_cut_gaps(&self, window: &Window, filter: &Filter, from_ns: u64) {
         if self.cut_log.is_empty() {
             return;
         }
         let until_ns = window.end_ns().min(clock::realtime_ns());
         let past = window.event.as_ref().map(|event| &event.past);
         let others_from_ns = past.map_or(from_ns, |past| past.others_from_ns.max(from_ns));
-        let of_event = past.and_then(|past| self.cut_log.gap_for(&past.flow, &(from_ns..until_ns)));
-        let of_all = self.cut_log.gap_for(filter, &(others_from_ns..until_ns));
+        let of_event = past.and_then(|past| self.cut_log.gap_matching(&past.flow, &(from_ns..until_ns)));
+        let mut of_all = self.cut_log.gap_matching(filter, &(others_from_ns..until_ns));
+        if let Some(gap) = of_all.as_mut().filter(|_| past.is_some() && of_event.is_none()) {
+            gap.cause = OmissionCause::OnlyOtherFlowStarts;
+        }
         window
             .cut_in_kernel
             .lock()
@@ -143,7 +149,7 @@ impl ReceiveLoop {
         let mut shunted = Vec::new();
         for tag in wanted {
             let mut gaps = self.shunter.log.gaps_of(tag);
-            gaps.extend(self.cut_log.gap_of(tag));
+            gaps.extend(self.cut_log.gap_of_flow(tag));
             if !gaps.is_empty() {
                 sink.report_missed(vec![tag], gaps);
                 shunted.push(tag);

@@ -8,7 +8,7 @@ use super::ReceiveLoop;
 use super::closing::TICK_NS;
 use crate::clock;
 use crate::engine::history_cursor::HistoryCursor;
-use crate::ring::queue::Waiting;
+use crate::ring::queue::RingBacklogLevel;
 
 /// Longest sleep while a capture is paused: other queues recycle its frames, and do not wake this one.
 const PAUSED_NS: u64 = 5_000_000;
@@ -36,19 +36,21 @@ impl ReceiveLoop {
         self.ring.batch_delay()
     }
 
-    /// The frames in the ring. A reader of the past waits for the thread too, and is always due.
-    pub fn waiting(&mut self) -> Waiting {
-        let waits_for_disk = self.disk.as_ref().is_some_and(|disk| !disk.has_room());
-        match waits_for_disk || !self.cursors.is_empty() || !self.surveys.is_empty() {
-            true => Waiting::Due,
-            false => self.ring.waiting(),
+    fn waits_for_disk(&self) -> bool {
+        self.disk.as_ref().is_some_and(|disk| !disk.has_room())
+    }
+
+    /// How much work waits for the thread. A reader of the past is always due.
+    pub fn backlog_level(&mut self) -> RingBacklogLevel {
+        match self.waits_for_disk() || !self.cursors.is_empty() || !self.surveys.is_empty() {
+            true => RingBacklogLevel::Due,
+            false => self.ring.backlog_level(),
         }
     }
 
     /// Must be called before the thread sleeps. Returns for how long the thread may sleep.
     pub fn prepare_wait(&mut self, now: u64) -> Duration {
-        let waits_for_disk = self.disk.as_ref().is_some_and(|disk| !disk.has_room());
-        if waits_for_disk || self.cursors.iter().any(HistoryCursor::waits_for_writer) {
+        if self.waits_for_disk() || self.cursors.iter().any(HistoryCursor::waits_for_writer) {
             self.pool.returns.wake_on_next();
             if self.recycle_returned() {
                 return Duration::ZERO;

@@ -19,7 +19,7 @@ use crate::clock;
 use crate::ring::flow_history::whole_second;
 use crate::ring::history::QueueHistory;
 use crate::ring::prefetch::PREFETCH_DISTANCE;
-use crate::ring::queue::{Frame, Losses, ReceivedTotals, Ring, Waiting};
+use crate::ring::queue::{Frame, Losses, ReceivedTotals, Ring, RingBacklogLevel};
 use crate::ring::shunt::{Fill, Shunt, ShuntReason, ShuntSlot};
 use crate::sys::nic_losses::NicLosses;
 
@@ -270,11 +270,11 @@ impl Ring for XdpQueue {
         (!self.socket.busy_poll).then_some(self.batch_delay)
     }
 
-    fn waiting(&mut self) -> Waiting {
+    fn backlog_level(&mut self) -> RingBacklogLevel {
         match self.fill().unread {
-            0 => Waiting::None,
-            unread if unread < self.buffers / FEW_SHARE => Waiting::Few,
-            _ => Waiting::Due,
+            0 => RingBacklogLevel::None,
+            unread if unread < self.buffers / FEW_SHARE => RingBacklogLevel::Few,
+            _ => RingBacklogLevel::Due,
         }
     }
 
