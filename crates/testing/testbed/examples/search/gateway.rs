@@ -1,6 +1,5 @@
 //! Asks a gateway as its users do: over TLS, with a token that the API server checks, and with a record in the ledger.
 
-use std::cell::{Cell, RefCell};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -13,31 +12,31 @@ const REQUESTS_PER_USER: usize = 25;
 /// Stays below the rate that it allows all users together.
 const PAUSE: Duration = Duration::from_millis(20);
 
-pub struct Analysts {
+pub struct GatewayClient {
     site: Site,
     http: reqwest::Client,
-    requests: Cell<usize>,
-    token: RefCell<String>,
+    requests: usize,
+    token: String,
 }
 
-impl Analysts {
+impl GatewayClient {
     pub async fn of(engine: &TestEngine) -> Self {
         let site = Site::searching(Run::Library, Some(engine)).await;
         Self {
             http: site.http(),
             site,
-            requests: Cell::new(0),
-            token: RefCell::default(),
+            requests: 0,
+            token: String::new(),
         }
     }
 
     /// `search` is the kind of a search with its parameters. Returns the answer and its time.
-    pub async fn search(&self, search: &str) -> Result<(Value, Duration)> {
+    pub async fn search(&mut self, search: &str) -> Result<(Value, Duration)> {
         self.send(self.http.get(self.url(&format!("search/{search}"))))
             .await
     }
 
-    pub async fn hunt(&self, body: &Value) -> Result<(Value, Duration)> {
+    pub async fn hunt(&mut self, body: &Value) -> Result<(Value, Duration)> {
         let request = self.http.post(self.url("hunt/indicators"));
         self.send(
             request
@@ -55,15 +54,15 @@ impl Analysts {
     }
 
     /// The answer is the last line of the response.
-    async fn send(&self, request: RequestBuilder) -> Result<(Value, Duration)> {
-        let number = self.requests.replace(self.requests.get() + 1);
-        if number.is_multiple_of(REQUESTS_PER_USER) {
-            let name = format!("analyst-{number}");
+    async fn send(&mut self, request: RequestBuilder) -> Result<(Value, Duration)> {
+        if self.requests.is_multiple_of(REQUESTS_PER_USER) {
+            let name = format!("analyst-{}", self.requests);
             self.site.stranger(&name).await;
             self.site.may_search(&name).await;
-            self.token.replace(self.site.token(&name).await);
+            self.token = self.site.token(&name).await;
         }
-        let request = request.bearer_auth(self.token.borrow().clone());
+        self.requests += 1;
+        let request = request.bearer_auth(&self.token);
         tokio::time::sleep(PAUSE).await;
         let began = Instant::now();
         let response = request.timeout(Duration::from_secs(300)).send().await?;

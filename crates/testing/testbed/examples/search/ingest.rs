@@ -38,8 +38,9 @@ pub struct Cost {
     pub sender_cpu: Duration,
     pub disk_bytes: u64,
     pub engine_peak_mib: u64,
+    pub alerts: u64,
     /// The first alert of each chunk that has one.
-    pub alerts: Vec<Observation>,
+    pub sample_alerts: Vec<Observation>,
 }
 
 fn cpu(clock: ClockId) -> Duration {
@@ -136,8 +137,8 @@ impl Senders {
         mut send: impl AsyncFnMut(&[Observation]) -> Result<()>,
         confirm: impl AsyncFnOnce(u64) -> Result<()>,
     ) -> Result<Cost> {
-        let (mut office, mut alerts, mut observations) =
-            (Office::new(total, Timestamp::now()), Vec::new(), 0);
+        let (mut office, mut sample_alerts) = (Office::new(total, Timestamp::now()), Vec::new());
+        let (mut observations, mut alerts) = (0, 0);
         let (began, mut making_up) = (cpu(ClockId::ProcessCPUTime), Duration::ZERO);
         let mut chunk = Vec::new();
         while observations < total {
@@ -146,12 +147,11 @@ impl Senders {
             while chunk.len() < CHUNK {
                 office.connection(&mut chunk);
             }
-            alerts.extend(
-                chunk
-                    .iter()
-                    .find(|one| one.observation_type == ObservationType::Signature)
-                    .cloned(),
-            );
+            let new_alerts = chunk
+                .iter()
+                .filter(|one| one.observation_type == ObservationType::Signature);
+            sample_alerts.extend(new_alerts.clone().next().cloned());
+            alerts += new_alerts.count() as u64;
             making_up += cpu(ClockId::ThreadCPUTime) - before;
             send(&chunk).await?;
             observations += chunk.len();
@@ -171,6 +171,7 @@ impl Senders {
             disk_bytes: self.metric("vl_data_size_bytes")? as u64,
             engine_peak_mib: self.metric("process_resident_memory_peak_bytes")? as u64 >> 20,
             alerts,
+            sample_alerts,
         })
     }
 

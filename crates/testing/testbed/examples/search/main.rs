@@ -41,7 +41,7 @@ async fn main() -> Result<()> {
         let senders = Senders::start()?;
         let cost = senders.deliver((millions * 1e6) as usize).await?;
         titles.push(format!("{millions} million"));
-        columns.push([costs(&cost), searches::measure(&senders, &cost.alerts).await?].concat());
+        columns.push([costs(&cost), searches::measure(&senders, &cost).await?].concat());
     }
     titles.push(format!("{} million, as plain JSON", sizes[0]));
     columns.push(costs(&Senders::start()?.ship((sizes[0] * 1e6) as usize).await?));

@@ -9,8 +9,8 @@ use trawl_events::Observation;
 use trawl_search::row;
 
 use crate::Column;
-use crate::gateway::Analysts;
-use crate::ingest::Senders;
+use crate::gateway::GatewayClient;
+use crate::ingest::{Cost, Senders};
 use crate::office::RESOLVER;
 
 const ROUNDS: usize = 20;
@@ -18,7 +18,7 @@ const ROUNDS: usize = 20;
 /// The median and the 95th percentile of `ROUNDS` runs, each with another of the alerts.
 async fn times(
     alerts: &[Observation],
-    run: impl AsyncFn(&Observation) -> Result<Duration>,
+    mut run: impl AsyncFnMut(&Observation) -> Result<Duration>,
 ) -> Result<String> {
     let mut times = Vec::new();
     for round in 0..ROUNDS {
@@ -42,8 +42,13 @@ fn indicators() -> Vec<String> {
     (0..100_000).map(text).collect()
 }
 
-/// The search that an alert leads to, and a list of its answer that must not be empty.
-type Search = (&'static str, fn(&Value) -> String, &'static str);
+struct Search {
+    title: &'static str,
+    /// The request that an alert leads to.
+    request: fn(&Value) -> String,
+    /// Judges the answer, given the number of all stored alerts.
+    is_right: fn(&Value, u64) -> bool,
+}
 
 fn parameter(alert: &Value, pointer: &str) -> String {
     let text = alert.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
@@ -51,41 +56,56 @@ fn parameter(alert: &Value, pointer: &str) -> String {
 }
 
 const SEARCHES: [Search; 8] = [
-    ("the newest records", |_| "records".into(), "/observations"),
-    (
-        "a name that no record has",
-        |_| "records?name=absent.example".into(),
-        "/coverage/taps_stored_since",
-    ),
-    ("Alerts page", |_| "alerts".into(), "/rules"),
-    (
-        "pivot by community ID",
-        |alert| format!("records?community_id={}", parameter(alert, "/flow/community_id")),
-        "/observations",
-    ),
-    (
-        "page of an alert",
-        |alert| format!("context?id={}", parameter(alert, "/id")),
-        "/related",
-    ),
-    (
-        "its timeline",
-        |alert| {
+    Search {
+        title: "the newest records",
+        request: |_| "records".into(),
+        is_right: |answer, _| has_items(answer, "/observations"),
+    },
+    Search {
+        title: "a name that no record has",
+        request: |_| "records?name=absent.example".into(),
+        is_right: |answer, _| {
+            answer["observations"] == json!([]) && has_items(answer, "/coverage/taps_stored_since")
+        },
+    },
+    Search {
+        title: "Alerts page",
+        request: |_| "alerts".into(),
+        is_right: |answer, alerts| answer["total"] == alerts && has_items(answer, "/rules"),
+    },
+    Search {
+        title: "pivot by community ID",
+        request: |alert| format!("records?community_id={}", parameter(alert, "/flow/community_id")),
+        // The alert and its connection.
+        is_right: |answer, _| {
+            answer["observations"]
+                .as_array()
+                .is_some_and(|found| found.len() == 2)
+        },
+    },
+    Search {
+        title: "page of an alert",
+        request: |alert| format!("context?id={}", parameter(alert, "/id")),
+        is_right: |answer, _| has_items(answer, "/related"),
+    },
+    Search {
+        title: "its timeline",
+        request: |alert| {
             let [address, time] = ["/flow/source/ip", "/event_time"].map(|field| parameter(alert, field));
             format!("timeline?address={address}&time={time}")
         },
-        "/coverage/taps_stored_since",
-    ),
-    (
-        "page of a host",
-        |alert| format!("host?address={}", parameter(alert, "/flow/source/ip")),
-        "/outbound/items",
-    ),
-    (
-        "page of the resolver",
-        |_| format!("host?address={RESOLVER}"),
-        "/inbound/items",
-    ),
+        is_right: |answer, _| has_items(answer, "/entries"),
+    },
+    Search {
+        title: "page of a host",
+        request: |alert| format!("host?address={}", parameter(alert, "/flow/source/ip")),
+        is_right: |answer, _| has_items(answer, "/outbound/items"),
+    },
+    Search {
+        title: "page of the resolver",
+        request: |_| format!("host?address={RESOLVER}"),
+        is_right: |answer, _| has_items(answer, "/inbound/items"),
+    },
 ];
 
 fn has_items(answer: &Value, list: &str) -> bool {
@@ -97,29 +117,35 @@ fn has_items(answer: &Value, list: &str) -> bool {
 }
 
 /// The time from a sensor's spool until a search finds the observation.
-async fn arrival(senders: &Senders, analysts: &Analysts, alert: &Observation) -> Result<Duration> {
+async fn arrival(senders: &Senders, client: &mut GatewayClient, alert: &Observation) -> Result<Duration> {
     let (mut new, mut rows, now) = (alert.clone(), Vec::new(), Timestamp::now());
     (new.event_time, new.id) = (now, format!("{:032x}", now.as_nanosecond()));
     row::write_sensor_observation(&new, &mut rows);
     senders.outboxes.first().context("no outbox")?.add(&rows);
     let (began, search) = (Instant::now(), format!("records?since={now}&id={}", new.id));
-    while !has_items(&analysts.search(&search).await?.0, "/observations") {
+    while !has_items(&client.search(&search).await?.0, "/observations") {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     Ok(began.elapsed())
 }
 
-pub async fn measure(senders: &Senders, alerts: &[Observation]) -> Result<Column> {
-    let (analysts, mut column) = (Analysts::of(&senders.engine).await, Column::new());
-    for (title, search, list) in SEARCHES {
+pub async fn measure(senders: &Senders, cost: &Cost) -> Result<Column> {
+    let (mut client, mut column) = (GatewayClient::of(&senders.engine).await, Column::new());
+    let alerts = &cost.sample_alerts;
+    for Search {
+        title,
+        request,
+        is_right,
+    } in SEARCHES
+    {
         let run = async |alert: &Observation| {
-            let (answer, elapsed) = analysts.search(&search(&json!(alert))).await?;
-            ensure!(has_items(&answer, list), "{title}: {list} is empty in {answer}");
+            let (answer, elapsed) = client.search(&request(&json!(alert))).await?;
+            ensure!(is_right(&answer, cost.alerts), "{title}: wrong answer: {answer}");
             Ok(elapsed)
         };
         column.push((title, times(alerts, run).await?));
     }
-    let (found, elapsed) = analysts.hunt(&json!({"indicators": indicators()})).await?;
+    let (found, elapsed) = client.hunt(&json!({"indicators": indicators()})).await?;
     ensure!(
         has_items(&found, "/answer/hits") && !has_items(&found, "/answer/problems"),
         "the hunt failed: {found}"
@@ -128,8 +154,8 @@ pub async fn measure(senders: &Senders, alerts: &[Observation]) -> Result<Column
         "hunt for 100,000 indicators",
         format!("{:.1} s", elapsed.as_secs_f64()),
     ));
-    let arrival = async |alert: &Observation| arrival(senders, &analysts, alert).await;
+    let arrival = async |alert: &Observation| arrival(senders, &mut client, alert).await;
     column.push(("from the spool until it is found", times(alerts, arrival).await?));
-    analysts.end().await;
+    client.end().await;
     Ok(column)
 }
