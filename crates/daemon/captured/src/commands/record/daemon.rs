@@ -75,20 +75,26 @@ fn outcome(ended: Ended, started: &Started, attachment: &AttachmentStatus, trigg
             "`trawl-captured history list` shows the times that the disk covers"
         } else if started.covered_from_ns <= attachment.attached_at_ns {
             "the daemon attached the interface only then"
-        } else if attachment
-            .history
-            .is_some_and(|history| is_limited_by_time(&history, started))
-        {
-            "raise `--history-time` of `attach`, or else of `serve`"
         } else {
-            "give it more memory with `--history` of `attach` or `serve`, or keep a history on disk with `serve --disk-history`"
+            let reach_ms = started.started_at_ns.saturating_sub(started.covered_from_ns) / 1_000_000;
+            advice_on_memory(attachment.history, reach_ms)
         },
     }
 }
 
-fn is_limited_by_time(history: &HistoryStatus, started: &Started) -> bool {
-    let reach_ms = started.started_at_ns.saturating_sub(started.covered_from_ns) / 1_000_000;
-    history.max_age_ms.is_some_and(|age_ms| reach_ms >= age_ms)
+/// What would have made the history in memory reach further back.
+fn advice_on_memory(history: Option<HistoryStatus>, reach_ms: u64) -> &'static str {
+    match history {
+        Some(history) if history.max_age_ms.is_some_and(|age_ms| reach_ms >= age_ms) => {
+            "raise `--history-time` of `attach`, or else of `serve`"
+        }
+        Some(history) if !history.is_full => {
+            "the history is not full; the daemon begins it anew when it reopens the interface, as after a change of the MTU"
+        }
+        _ => {
+            "give it more memory with `--history` of `attach` or `serve`, or keep a history on disk with `serve --disk-history`"
+        }
+    }
 }
 
 fn print_attachment(args: &RecordArgs, attachment: &AttachmentStatus) {
@@ -124,5 +130,25 @@ async fn receive_started(replies: &mut Replies) -> anyhow::Result<Started> {
             Some(Reply::Started(started)) => return Ok(started),
             _ => bail!("the daemon did not start the recording"),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn more_memory_is_advised_only_for_a_full_history() {
+        let advice = |is_full, reach_ms| {
+            let history = HistoryStatus {
+                is_full,
+                max_age_ms: Some(60_000),
+                ..HistoryStatus::default()
+            };
+            advice_on_memory(Some(history), reach_ms)
+        };
+        assert!(advice(true, 500).contains("more memory"));
+        assert!(advice(true, 60_000).contains("--history-time"));
+        assert!(advice(false, 500).contains("reopens the interface"));
     }
 }
