@@ -40,7 +40,8 @@ pub(crate) fn build(
     let time = |ns: u64| timestamp(ns).unwrap_or(end.ended_at);
     let started_at = time(started.started_at_ns);
     let has_past = spec.trigger_ns.is_some() || spec.pre_trigger_ms > 0;
-    let live_from = (!has_past && run.notes.archive.is_none()).then(|| time(started.requested_from_ns));
+    let start_without_past =
+        (!has_past && run.notes.archive.is_none()).then(|| time(started.requested_from_ns));
     let outcome = match end.stop_reason {
         StopReason::Duration | StopReason::Size => Outcome::Succeeded,
         StopReason::Cancelled | StopReason::Error => Outcome::Failed,
@@ -88,7 +89,7 @@ pub(crate) fn build(
             .omissions
             .iter()
             .map(|noted| omission(noted, time))
-            .map(|found| excuse_first_cut(found, live_from))
+            .map(|found| mark_cut_until_start(found, start_without_past))
             .collect(),
         never_record: Vec::from_iter(
             run.notes
@@ -180,11 +181,11 @@ fn omission(noted: &trawl_control::Omission, time: impl Fn(u64) -> Timestamp) ->
     }
 }
 
-/// `live_from` is the start of a capture without a past. Such a file lacks the start of every cut flow anyway, so it is no fault
-/// that the cut went on until the request arrived.
-fn excuse_first_cut(mut omission: Omission, live_from: Option<Timestamp>) -> Omission {
+/// Renames a cut that only lasted until the request arrived. A capture without a past lacks the start of every cut flow anyway,
+/// so that is no fault.
+fn mark_cut_until_start(mut omission: Omission, start_without_past: Option<Timestamp>) -> Omission {
     let is_brief = |from| omission.until.duration_since(from) <= MAX_REQUEST_DELAY;
-    if omission.cause == OmissionCause::BulkCut && live_from.is_some_and(is_brief) {
+    if omission.cause == OmissionCause::BulkCut && start_without_past.is_some_and(is_brief) {
         omission.cause = OmissionCause::CutUntilStart;
     }
     omission
@@ -259,7 +260,7 @@ mod tests {
     fn only_a_brief_cut_at_the_start_of_a_capture_without_a_past_is_excused() {
         use OmissionCause::{BulkCut, CutUntilStart, Shunted};
         let at = |ms| Timestamp::from_millisecond(ms).unwrap();
-        for (cause, until_ms, live_from, expected) in [
+        for (cause, until_ms, start_without_past, expected) in [
             (BulkCut, 3, Some(at(0)), CutUntilStart),
             (BulkCut, 1001, Some(at(0)), BulkCut),
             (BulkCut, 3, None, BulkCut),
@@ -272,7 +273,7 @@ mod tests {
                 interface: None,
                 packets: None,
             };
-            assert_eq!(excuse_first_cut(omission, live_from).cause, expected);
+            assert_eq!(mark_cut_until_start(omission, start_without_past).cause, expected);
         }
     }
 }

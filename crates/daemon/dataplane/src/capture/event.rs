@@ -126,7 +126,7 @@ impl EventCapture {
     /// Names the event of a request in the capture, if that covers it. The error is an answer that a later call may
     /// improve on, because a queue or the disk has not come far enough.
     pub fn join(&self, window: &Window, request: &Join) -> Result<Coverage, Coverage> {
-        let others_uncut_ns = window.others_uncut_ns();
+        let other_flows_cut_end_ns = window.other_flows_cut_end_ns();
         let mut state = self.state.lock();
         let ending = window.ending();
         let reached_ns = state.queues.iter().map(|queue| queue.until_ns).min().unwrap_or(0);
@@ -143,7 +143,7 @@ impl EventCapture {
                 self.past
                     .others_from_ns
                     .max(self.plan.others.from_ns)
-                    .max(others_uncut_ns)
+                    .max(other_flows_cut_end_ns)
                     + STAMP_DELAY_NS
             }
         };

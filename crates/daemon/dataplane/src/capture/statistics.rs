@@ -74,9 +74,9 @@ fn comment_of(balance: &LossBalance, clock: &str) -> String {
     format!("{balance}; stamps: {clock:.CLOCK_BYTES$}")
 }
 
-/// For readers without the manifest, to whom a balance without losses would suggest a complete file.
+/// Lists the causes of the omissions. To a reader without the manifest, a balance without losses would suggest a complete file.
 fn omissions_note(omissions: &[Omission]) -> String {
-    let causes = BTreeSet::from_iter(omissions.iter().map(|omission| format!("{:?}", omission.cause)));
+    let causes = BTreeSet::from_iter(omissions.iter().map(|omission| omission.cause.as_str()));
     match causes.is_empty() {
         true => String::new(),
         false => format!("; may lack more: {}", Vec::from_iter(causes).join(", ")),

@@ -165,7 +165,7 @@ impl Window {
     }
 
     /// The end of the cuts that the file states as no fault of its event's flow.
-    pub fn others_uncut_ns(&self) -> u64 {
+    pub fn other_flows_cut_end_ns(&self) -> u64 {
         let cuts = self.cut_in_kernel.lock();
         let of_others = cuts
             .iter()

@@ -43,8 +43,8 @@ pub(crate) struct Shunter {
 }
 
 impl Shunter {
-    /// Takes the state of the buffers before a batch is received. In another second, returns the slots of all named flows, which
-    /// the caller must lift: the kernel ends a shunt by another clock, which a step of this one does not move.
+    /// Judges the overload by the state of the buffers, before a batch is received. In another second, returns the slots of all named
+    /// flows, which the caller must lift: the kernel ends a shunt by another clock, which a step of this one does not move.
     pub fn observe(&mut self, ring: Fill, for_analyzers: Option<Priority>, now_ns: u64) -> Vec<ShuntSlot> {
         let mut released = Vec::new();
         if !self.is_current(now_ns) {
@@ -91,8 +91,8 @@ impl Shunter {
         Some(Priority::of(mark)) <= self.level
     }
 
-    /// Takes a flow that cannot be cut, because the log of cuts has no room. Only an overload can still shunt it.
-    pub fn reason_without_cut(&mut self, tag: FlowTag, mark: FlowMark) -> Option<ShuntReason> {
+    /// Shunts a flow under overload, and otherwise spares it for this second. For flows that the log of cuts has no room for.
+    pub fn shunt_or_spare(&mut self, tag: FlowTag, mark: FlowMark) -> Option<ShuntReason> {
         let reason = self.is_shed(mark).then_some(ShuntReason::Overload);
         if reason.is_none() {
             self.spare(tag);

@@ -125,7 +125,7 @@ fn flow_without_room_in_the_log_of_cuts_is_shunted_only_by_an_overload() {
         shunter.unwanted = crate::kernel_cut::UnwantedBulk::of([&selection].into_iter());
         due(&mut shunter, &percents, false, SECOND);
         assert_eq!(shunter.shunt_reason(tag(1), &frame), Some(ShuntReason::Unwanted));
-        assert_eq!(shunter.reason_without_cut(tag(1), frame.mark), expected);
+        assert_eq!(shunter.shunt_or_spare(tag(1), frame.mark), expected);
         // A flow that stays is not judged again for each of its frames.
         assert_eq!(shunter.shunt_reason(tag(1), &frame).is_some(), expected.is_some());
     }

@@ -147,3 +147,10 @@ pub enum OmissionCause {
     #[serde(other)]
     Unknown,
 }
+
+trawl_text::wire_names! {
+    OmissionCause:
+    LinkDown InterfaceDown InterfaceSilent NoRoomForOtherFlows NoRoomForEventFlow ReadTimedOut OnlyFlowStarts
+    OnlyOtherFlowStarts FlowLimit NotArchived SequenceGap OpeningMissing OnlyLoggedPacket NotRecorded Shunted GaveWay
+    Evicted BulkCut Unknown
+}

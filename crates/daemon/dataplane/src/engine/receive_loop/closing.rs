@@ -130,7 +130,7 @@ impl ReceiveLoop {
                 let before = std::mem::replace(&mut report.losses, losses);
                 drop(report);
                 self.count_cut(before, losses);
-                self.review_cut(losses, history, now);
+                self.update_cut_state(losses, history, now);
                 let sample = |at_ns, losses| LossSample { at_ns, losses };
                 losses_between(sample(read_ns, before), sample(now, losses))
                     .for_each(|loss| self.flows.note_loss(loss));

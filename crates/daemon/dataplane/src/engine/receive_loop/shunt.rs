@@ -54,16 +54,19 @@ impl ReceiveLoop {
                 }
                 let reason = match reason {
                     ShuntReason::Unwanted if !self.cut_log.add(tag, frame) => {
-                        self.shunter.reason_without_cut(tag, tracked.mark)
+                        match self.shunter.shunt_or_spare(tag, tracked.mark) {
+                            Some(reason) => reason,
+                            None => return,
+                        }
                     }
-                    _ => Some(reason),
+                    _ => reason,
                 };
-                let Some(slot) = reason.and_then(|reason| shunt.name(frame, reason)) else {
+                let Some(slot) = shunt.name(frame, reason) else {
                     return;
                 };
                 self.shunter.note_named(tag, slot);
                 let period = frame.stamp_ns..whole_second(frame.stamp_ns).end;
-                if reason == Some(ShuntReason::Overload) && self.shunter.log.add(tag, period.clone()) {
+                if reason == ShuntReason::Overload && self.shunter.log.add(tag, period.clone()) {
                     self.totals.report().shunted = self.shunter.log.periods.all().to_vec();
                     if let Some(sink) = &self.archive {
                         sink.report_shunt(period);
@@ -85,7 +88,7 @@ impl ReceiveLoop {
     }
 
     /// Judges by the load of the link whether the kernel should go on cutting.
-    pub(super) fn review_cut(&mut self, losses: Losses, history: HistoryState, now: u64) {
+    pub(super) fn update_cut_state(&mut self, losses: Losses, history: HistoryState, now: u64) {
         let bytes = self.totals.bytes.load(Ordering::Relaxed) + losses.cut.bytes;
         self.load
             .observe(now, bytes, history.budget_bytes / self.queue_count as u64);
