@@ -160,15 +160,8 @@ fn first(matching: &str, order: Order, limit: usize) -> String {
 fn occurring(matching: &str, key: Key, values: &Listed) -> String {
     let (derive, name) = (logsql::groups::derive(&[key]), key.name());
     let listed = format!("in({}{derive} | uniq by ({name}))", logsql::rows(&values.source));
-    // Deriving the peer of every row would take several times as long as finding the rows.
-    let fewer = match key {
-        Key::Peer(_) => {
-            let [source, destination] = [Field::SourceIp, Field::DestinationIp].map(Field::name);
-            format!(" ({source}:{listed} OR {destination}:{listed}) | uniq by ({source}, {destination})")
-        }
-        _ => String::new(),
-    };
-    format!("{matching}{fewer}{derive} | filter {name}:{listed} | uniq by ({name})")
+    let pair_filter = logsql::groups::pair_filter(key, &listed);
+    format!("{matching}{pair_filter}{derive} | filter {name}:{listed} | uniq by ({name})")
 }
 
 #[cfg(test)]

@@ -63,6 +63,18 @@ pub fn derive(keys: &[Key]) -> String {
     pipes.collect()
 }
 
+/// Keeps one row for each pair of addresses from which [`derive`] can get a `listed` peer, and every row for another key. Deriving
+/// the peer of every row would take several times as long as finding the rows.
+pub fn pair_filter(key: Key, listed: &str) -> String {
+    let [source, destination] = [Field::SourceIp, Field::DestinationIp].map(Field::name);
+    match key {
+        Key::Peer(_) => {
+            format!(" ({source}:{listed} OR {destination}:{listed}) | uniq by ({source}, {destination})")
+        }
+        _ => String::new(),
+    }
+}
+
 fn by_either_address(matching: &str) -> String {
     let by = |side: &str| {
         format!("stats by (flow.{side}.ip) count_uniq_hash(id) own | rename flow.{side}.ip address")
