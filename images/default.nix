@@ -7,12 +7,15 @@
 }:
 let
   # Lets an overlay in site.nix reach the analyzers. The modules' own default is the result of this evaluation.
-  analyzersOfNixpkgs =
+  patchedAnalyzers =
     { lib, pkgs, ... }:
+    let
+      analyzers = import ./analyzers.nix pkgs;
+    in
     {
       services.trawl.analyzers = {
-        suricata.package = lib.mkOverride 999 pkgs.suricata;
-        zeek.package = lib.mkOverride 999 pkgs.zeek;
+        suricata.package = lib.mkOverride 999 analyzers.suricata;
+        zeek.package = lib.mkOverride 999 analyzers.zeek;
       };
     };
   sensor =
@@ -20,7 +23,7 @@ let
     (nixosSystem {
       modules = [
         self.nixosModules.sensor
-        analyzersOfNixpkgs
+        patchedAnalyzers
         ./site.nix
         {
           nixpkgs.pkgs = pkgs;

@@ -92,8 +92,8 @@ in
         make_root root ${trawl}/bin/$program
       '';
   oci-search = pack "search" [ pkgs.victorialogs ] [ "search" ] ''
-    if ! printf '%s\n' 1.49 ${pkgs.victorialogs.version} | sort --version-sort --check=quiet; then
-      echo "Trawl needs VictoriaLogs 1.49 or newer, and nixpkgs has ${pkgs.victorialogs.version}"
+    if ! printf '%s\n' 1.50 ${pkgs.victorialogs.version} | sort --version-sort --check=quiet; then
+      echo "Trawl needs VictoriaLogs 1.50 or newer, and nixpkgs has ${pkgs.victorialogs.version}"
       exit 1
     fi
     program=victoria-logs

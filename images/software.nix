@@ -4,24 +4,7 @@
 let
   inherit (nixpkgs.lib.trivial) release;
   year = 2000 + builtins.fromJSON (builtins.substring 0 2 release);
-  isOlder = version: other: builtins.compareVersions version other < 0;
-
-  # The first version of each series without known vulnerabilities. Raise it with each security release.
-  minimum = {
-    Suricata = _: "8.0.9";
-    Zeek = version: if isOlder version "8.1" then "8.0.10" else "8.2.2";
-  };
-  analyzer =
-    name: package:
-    let
-      # Nix sorts a word before every number.
-      version = package.version or "unknown";
-      needed = minimum.${name} version;
-    in
-    {
-      inherit name version;
-      fixedIn = if isOlder version needed then needed else null;
-    };
+  series = import ./analyzer-series.nix;
 in
 {
   inherit release;
@@ -34,7 +17,7 @@ in
     else
       "${toString (year + 1)}-06-30";
   analyzers = [
-    (analyzer "Suricata" analyzers.suricata.package)
-    (analyzer "Zeek" analyzers.zeek.package)
+    (series.judge "Suricata" analyzers.suricata.package)
+    (series.judge "Zeek" analyzers.zeek.package)
   ];
 }

@@ -19,6 +19,7 @@ let
     ../../deploy/base/download-tickets.yaml
     ../../deploy/base/gateway-rbac.yaml
     ../../deploy/samples
+    ../../images/analyzer-series.json
   ];
   # With what the unit tests and the linters read. Tests of the whole tree (`--test docs`) need a checkout.
   src = sourceOf (

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# images/lock and images/software.nix, with a chosen date and nixpkgs. dev/nix-check runs it.
+# images/lock and the choice of the analyzers, with a chosen date, nixpkgs and table. dev/nix-check runs it.
 set -euo pipefail
 PROGRAM=dev/tests/lock.sh
 . "$(dirname "${BASH_SOURCE[0]}")/../lib/common.sh"
@@ -7,7 +7,11 @@ PROGRAM=dev/tests/lock.sh
 
 work=$(mktemp -d); trap 'rm -rf "$work"' EXIT
 cd "$work"
-install -D -t images "$DEV_DIR"/../images/{lock,software.nix}
+install -D -t images "$DEV_DIR"/../images/{lock,{analyzer-series,analyzers,software,zeek}.nix}
+cat >images/analyzer-series.json <<'JSON'
+{"date": "2026-11-21", "analyzers": {"Suricata": [{"minimum": "8.0.9", "source": {"hash": "of-suricata"}}],
+  "Zeek": [{"minimum": "8.0.11"}, {"minimum": "9.0.1", "source": {"hash": "of-zeek"}}]}}
+JSON
 install -D /dev/stdin bin/date <<SH
 #!/bin/sh
 exec $(type -P date) --date "\$TODAY 12:00Z" "\$@"
@@ -26,7 +30,7 @@ SH
 # lock COMMAND VARIABLE=VALUE...: prints the output and the exit code on one line.
 lock() {
   local rc=0
-  env PATH="$work/bin:$PATH" TODAY=2026-12-31 LOCKED=2026-12-20 RELEASE=26.11 SURICATA=99.0 ZEEK=99.0 OFFLINE='' "${@:2}" \
+  env PATH="$work/bin:$PATH" TODAY=2026-12-31 LOCKED=2026-12-20 RELEASE=26.11 SURICATA=8.0.10 ZEEK=9.0.1 OFFLINE='' "${@:2}" \
     images/lock "$1" 2>&1 | tr '\n' ' ' || rc=$?
   echo "exit $rc"
 }
@@ -40,10 +44,13 @@ check "a release of May ends with December" 'ended on 2026-12-31.*exit 1' lock c
 check "a release of November ends with June" 'ended on 2027-06-30.*exit 1' lock check TODAY=2027-07-01 LOCKED=2027-06-30
 check "an old Suricata is refused" 'Suricata is version 8.0.8.*analyzers.suricata.package.*exit 1' lock check SURICATA=8.0.8
 check "Suricata 8.0.9 passes" 'exit 0' lock check SURICATA=8.0.9
-for version in 7.2.2 8.0.9 8.1.1 8.2.1 ''; do
+for version in 7.2.2 8.0.10 8.2.2 9.0.0 ''; do
   check "Zeek ${version:-without a version} is refused" "Zeek is version ${version:-unknown}.*exit 1" lock check ZEEK="$version"
 done
 check "Zeek's patched LTS series passes" 'exit 0' lock check ZEEK=8.0.100
+check "a series that the table lacks is refused" 'Zeek is version 9.1.0, which is newer.*exit 1' lock check ZEEK=9.1.0
+lacks "a table of 90 days gets no warning" 'lock: warning' lock check TODAY=2027-02-19 LOCKED=2027-02-19
+check "an older table does, and passes" 'warning.*up to 2026-11-21.*exit 0' lock check TODAY=2027-02-20 LOCKED=2027-02-20
 check "a flake that does not evaluate is refused" 'unable to download exit 1' lock check OFFLINE=1
 check "an unknown command prints the usage" 'usage.*exit 2' lock chekc
 
@@ -62,5 +69,23 @@ done <<'TABLE'
 TABLE
 check "a failed update is reported" 'update failed.*exit 1' lock update OFFLINE=1
 check "and leaves flake.nix as it was" nixos-26.05 cat flake.nix
+
+# chosen SURICATA ZEEK: the versions and sources that the flake takes if nixpkgs has these versions.
+chosen() {
+  nix-instantiate --eval --strict --json --expr "builtins.mapAttrs (_: package: [ package.version package.src ]) (import ./images/analyzers.nix {
+    suricata = { version = \"$1\"; src = \"nixpkgs\"; overrideAttrs = new: new; }; zeek = { version = \"$2\"; src = \"nixpkgs\"; };
+    fetchurl = source: source.hash; stdenv.mkDerivation = recipe: recipe; })" | jq -r 'flatten | join(" ")'
+}
+while read -r suricata zeek expected; do
+  equal "the flake takes $expected for $suricata and $zeek" "$(chosen "$suricata" "$zeek")" "$expected"
+done <<'TABLE'
+8.0.3 7.2.2 8.0.9 of-suricata 9.0.1 of-zeek
+8.0.9 8.2.2 8.0.9 nixpkgs 9.0.1 of-zeek
+8.0.10 8.0.11 8.0.10 nixpkgs 8.0.11 nixpkgs
+9.0.0 9.0.2 9.0.0 nixpkgs 9.0.2 nixpkgs
+TABLE
+# shellcheck disable=SC2016 # for jq
+empty "each source in the real table is of its minimum" jq '.analyzers[] | map(select(.source))
+  | select(length != 1 or (.[0] | .minimum as $version | .source.url | endswith("-\($version).tar.gz") | not))' "$DEV_DIR/../images/analyzer-series.json"
 echo "$PASSED passed, $FAILED failed"
 [ "$FAILED" = 0 ]

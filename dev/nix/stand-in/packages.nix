@@ -45,6 +45,10 @@ let
     else
       placeholder name;
 
+  oldestSupported =
+    name:
+    (builtins.head (lib.importJSON ../../../images/analyzer-series.json).analyzers.${name}).minimum;
+
   # Shell commands that write $out/bin/NAME, which runs this program of Suricata's root with the libraries of that root.
   launcher = root: name: ''
     mkdir -p $out/bin
@@ -128,7 +132,7 @@ let
         ln -s qla2xxx/blob ql2500_fw.bin
       '';
       zeek = placeholder "zeek" // {
-        version = "8.0.10";
+        version = oldestSupported "Zeek";
       };
       # It brings a Python into its image, which an emulated machine would take long to import.
       zeek-stand-in = withAllPrograms "zeek-stand-in" { passthru = { inherit (pkgs.zeek) version; }; } ''
@@ -165,9 +169,9 @@ let
       # A closure as in nixpkgs: it needs nothing outside its own path.
       suricata =
         if !isBootable then
-          placeholder "suricata"
+          placeholder "suricata" // { version = oldestSupported "Suricata"; }
         else
-          withAllPrograms "suricata" { passthru.version = "8.0.9"; } ''
+          withAllPrograms "suricata" { passthru.version = oldestSupported "Suricata"; } ''
             cp -r /programs/suricata $out
             chmod -R u+w $out
             ${launcher "$out" "suricata"}
