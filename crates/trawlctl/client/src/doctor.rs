@@ -17,6 +17,7 @@ mod search;
 mod sensor_nodes;
 mod stored_captures;
 mod tickets;
+mod versions;
 mod workloads;
 
 use kube::Client;

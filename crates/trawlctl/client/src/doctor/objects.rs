@@ -12,6 +12,7 @@ use super::CheckContext;
 use super::check::Check;
 use super::coverage::{POLICIES, TAPS, check_policies, check_taps};
 use super::stored_captures::CaptureReach;
+use super::versions;
 use crate::{Platform, resource};
 
 const CAPTURES: &str = "captures";
@@ -27,7 +28,11 @@ const MAX_NAMES: usize = 5;
 pub async fn check_all(context: &CheckContext, platform: Platform, has_engine: Option<bool>) -> Vec<Check> {
     let now = Timestamp::now();
     let mut checks = match resource::all::<NetworkTap>(&context.client, &context.namespace).await {
-        Ok(taps) => check_taps(&taps, platform, has_engine, now),
+        Ok(taps) => {
+            let mut checks = check_taps(&taps, platform, has_engine, now);
+            checks.extend(versions::check(&taps, platform));
+            checks
+        }
         Err(error) => vec![Check::of_error(TAPS, "the taps", &error)],
     };
     checks.push(
@@ -195,7 +200,7 @@ fn check_ledger(jobs: &[CaptureJob]) -> Check {
     )
 }
 
-fn names(all: &[String]) -> String {
+pub(super) fn names(all: &[String]) -> String {
     let mut text = all.iter().take(MAX_NAMES).cloned().collect::<Vec<_>>().join(", ");
     if all.len() > MAX_NAMES {
         text.push_str(&format!(" and {} more", all.len() - MAX_NAMES));
