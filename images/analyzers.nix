@@ -7,15 +7,15 @@ let
     let
       inherit (buildable name) minimum source;
     in
-    if (judge name package).fixedIn == null then
-      package
-    else
-      build {
-        version = minimum;
-        src = pkgs.fetchurl source;
-      };
+    if (judge name package).fixedIn == null then package else build minimum source;
 in
 {
-  suricata = patched "Suricata" pkgs.suricata pkgs.suricata.overrideAttrs;
+  suricata = patched "Suricata" pkgs.suricata (
+    version: source:
+    pkgs.suricata.overrideAttrs {
+      inherit version;
+      src = pkgs.fetchurl source;
+    }
+  );
   zeek = patched "Zeek" pkgs.zeek (import ./zeek.nix pkgs);
 }

@@ -1,10 +1,11 @@
-# Builds only what a tap runs of Zeek, with the libraries that its source archive bundles. The recipe of nixpkgs pins those
-# libraries and its patches to one version, so it cannot build another.
-pkgs:
-{ version, src }:
+# Builds only what a tap runs of Zeek, with the libraries of its submodules. The recipe of nixpkgs pins those libraries and its
+# patches to one version, so it cannot build another.
+pkgs: version: source:
 pkgs.stdenv.mkDerivation {
   pname = "zeek";
-  inherit version src;
+  inherit version;
+  # The hash of the commit also covers the submodules.
+  src = builtins.fetchGit (source // { submodules = true; });
 
   nativeBuildInputs = [
     pkgs.bison
@@ -18,7 +19,11 @@ pkgs.stdenv.mkDerivation {
     pkgs.zlib
   ];
 
-  postPatch = "patchShebangs --build .";
+  # Outside a Git repository, Zeek takes its version from repo-info.json.
+  postPatch = ''
+    echo '${builtins.toJSON { inherit version; }}' >repo-info.json
+    patchShebangs --build .
+  '';
   # Zeek's own script calls CMake, and refuses the flag --disable-static that stdenv would add.
   dontUseCmakeConfigure = true;
   dontDisableStatic = true;

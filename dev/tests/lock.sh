@@ -8,9 +8,13 @@ PROGRAM=dev/tests/lock.sh
 work=$(mktemp -d); trap 'rm -rf "$work"' EXIT
 cd "$work"
 install -D -t images "$DEV_DIR"/../images/{lock,{analyzer-series,analyzers,software,zeek}.nix}
-cat >images/analyzer-series.json <<'JSON'
+git init --quiet zeek && echo of-zeek >zeek/name && git -C zeek add name
+git -C zeek -c user.name=test -c user.email=test@example.org commit --quiet --message source
+git -C zeek tag v9.0.1
+cat >images/analyzer-series.json <<JSON
 {"date": "2026-11-21", "analyzers": {"Suricata": [{"minimum": "8.0.9", "source": {"hash": "of-suricata"}}],
-  "Zeek": [{"minimum": "8.0.11"}, {"minimum": "9.0.1", "source": {"hash": "of-zeek"}}]}}
+  "Zeek": [{"minimum": "8.0.11"}, {"minimum": "9.0.1",
+    "source": {"url": "file://$work/zeek", "ref": "refs/tags/v9.0.1", "rev": "$(git -C zeek rev-parse HEAD)"}}]}}
 JSON
 install -D /dev/stdin bin/date <<SH
 #!/bin/sh
@@ -72,7 +76,8 @@ check "and leaves flake.nix as it was" nixos-26.05 cat flake.nix
 
 # chosen SURICATA ZEEK: the versions and sources that the flake takes if nixpkgs has these versions.
 chosen() {
-  nix-instantiate --eval --strict --json --expr "builtins.mapAttrs (_: package: [ package.version package.src ]) (import ./images/analyzers.nix {
+  HOME=$work XDG_CACHE_HOME=$work nix-instantiate --store "$work/store" --read-write-mode --eval --strict --json --expr "builtins.mapAttrs
+    (_: { version, src, ... }: [ version (if src ? rev then builtins.readFile (src + \"/name\") else src) ]) (import ./images/analyzers.nix {
     suricata = { version = \"$1\"; src = \"nixpkgs\"; overrideAttrs = new: new; }; zeek = { version = \"$2\"; src = \"nixpkgs\"; };
     fetchurl = source: source.hash; stdenv.mkDerivation = recipe: recipe; })" | jq -r 'flatten | join(" ")'
 }
@@ -86,6 +91,6 @@ done <<'TABLE'
 TABLE
 # shellcheck disable=SC2016 # for jq
 empty "each source in the real table is of its minimum" jq '.analyzers[] | map(select(.source))
-  | select(length != 1 or (.[0] | .minimum as $version | .source.url | endswith("-\($version).tar.gz") | not))' "$DEV_DIR/../images/analyzer-series.json"
+  | select(length != 1 or (.[0] | .minimum as $version | .source | .ref // .url | rtrimstr(".tar.gz") | endswith($version) | not))' "$DEV_DIR/../images/analyzer-series.json"
 echo "$PASSED passed, $FAILED failed"
 [ "$FAILED" = 0 ]

@@ -28,6 +28,8 @@ struct Analyzer {
     version: String,
     /// `None` if no vulnerability was known when the image was made.
     fixed_in: Option<String>,
+    /// Whether its series is newer than those whose vulnerabilities Trawl tracks.
+    is_too_new: bool,
 }
 
 /// At most a warning: the version before an old image is older still, so a rollback cannot help.
@@ -92,7 +94,16 @@ fn describe(software: &Software, today: Date, is_clock_synchronized: bool) -> (S
             fixed_in.as_ref()?
         ))
     });
-    (text, age_warning.into_iter().chain(vulnerable).collect())
+    let too_new = analyzers.iter().filter(|one| one.is_too_new);
+    let unsupported = too_new.map(|one| format!("{} is newer than the series that Trawl supports", one.name));
+    (
+        text,
+        age_warning
+            .into_iter()
+            .chain(vulnerable)
+            .chain(unsupported)
+            .collect(),
+    )
 }
 
 fn date(time: Timestamp) -> Date {
@@ -107,7 +118,8 @@ mod tests {
     use crate::checks::{Level, LinkMonitors, evaluate};
 
     const JSON: &str = r#"{"release": "26.05", "lastModified": 1784280462, "supportedUntil": "2026-12-31", "analyzers": [
-        {"name": "Suricata", "version": "8.0.7", "fixedIn": null}, {"name": "Zeek", "version": "8.0.10"}]}"#;
+        {"name": "Suricata", "version": "8.0.7", "fixedIn": null, "isTooNew": false},
+        {"name": "Zeek", "version": "8.0.10", "isTooNew": false}]}"#;
 
     fn line(json: &str, today: &str, is_synchronized: bool) -> Check {
         let (mut settings, mut facts) = (settings(), healthy());
@@ -131,6 +143,7 @@ mod tests {
     #[test]
     fn old_or_unknown_software_warns_without_a_rollback() {
         let vulnerable = JSON.replace("null", "\"8.0.8\"");
+        let too_new = JSON.replace("false", "true");
         let undated = JSON.replace("1784280462", "null");
         for (json, today, is_synchronized, words) in [
             (JSON, "2026-10-16", true, "lacks more than 90 days"),
@@ -144,6 +157,7 @@ mod tests {
                 true,
                 "Suricata needs the security fixes of 8.0.8",
             ),
+            (&too_new, "2026-07-18", true, "Zeek is newer than the series"),
             (&undated, "2026-07-18", true, "has no date"),
             ("{", "2026-07-18", true, "software.json is invalid"),
         ] {
