@@ -11,8 +11,9 @@ use crate::audit::args::LedgerArgs;
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Serves on 127.0.0.1 until Ctrl-C, and acts with the RBAC permissions of your kubeconfig. Do not
-share the printed link, because it contains the session secret. The pages can make three changes:
-they create a capture for an alert or another record, keep a temporary one, and mute or unmute a rule.
+share the printed link, because it contains the session secret. The pages can make four changes:
+they create a capture for an alert or another record, keep a temporary one, mute or unmute a rule,
+and hunt with rules, whose hits become alerts.
 
 Each visit to the Alerts or Records page, or to the page of a host or a record, is a search. It needs the same
 permission as trawlctl search, and the audit ledger records it.

@@ -1,23 +1,24 @@
 //! Compares the versions that the analyzers report with the table of supported series.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 
 use kube::ResourceExt;
 use serde::Deserialize;
-use trawl_api::{AnalyzerName, NetworkTap, clean};
+use trawl_api::{NetworkTap, clean};
 
 use super::check::Check;
 use super::objects::names;
 use crate::Platform;
 
 const NAME: &str = "analyzers";
+const PAGE: &str = "docs/detect/analyzers.md#supported-versions";
 const TABLE: &str = include_str!("../../../../../images/analyzer-series.json");
 
 #[derive(Deserialize)]
 struct Table {
     date: String,
     /// The series of each analyzer, the oldest first.
-    analyzers: HashMap<AnalyzerName, Vec<Series>>,
+    analyzers: BTreeMap<String, Vec<Series>>,
 }
 
 #[derive(Deserialize)]
@@ -48,51 +49,59 @@ fn objection(version: &str, supported: &[Series]) -> Option<String> {
     }
 }
 
-/// `None` when no node reports an analyzer.
-pub fn check(taps: &[NetworkTap], platform: Platform) -> Option<Check> {
-    let table: Table = serde_json::from_str(TABLE).expect("the table is valid");
-    let mut places_by_finding = BTreeMap::<_, Vec<String>>::new();
+/// The taps and nodes that run each analyzer in each version.
+fn places(taps: &[NetworkTap]) -> BTreeMap<(&str, Option<&str>), Vec<String>> {
+    let mut places = BTreeMap::<_, Vec<String>>::new();
     for tap in taps {
         for target in tap.status.iter().flat_map(|status| &status.targets) {
             for analyzer in &target.analyzers {
-                let version = analyzer.version.as_deref().unwrap_or("of an unknown version");
-                let finding = (
-                    format!("{} {}", analyzer.name, clean(version, 64)),
-                    objection(version, &table.analyzers[&analyzer.name]),
-                );
                 let place = format!("{} on {}", tap.name_any(), clean(&target.node_name, 253));
-                places_by_finding.entry(finding).or_default().push(place);
+                let key = (analyzer.name.as_str(), analyzer.version.as_deref());
+                places.entry(key).or_default().push(place);
             }
         }
     }
-    if places_by_finding.is_empty() {
-        return None;
+    places
+}
+
+/// `None` when no node reports an analyzer.
+pub fn check(taps: &[NetworkTap], platform: Platform) -> Option<Check> {
+    let table: Table = serde_json::from_str(TABLE).expect("the table is valid");
+    let (mut supported, mut unsupported, mut unknown) = (Vec::new(), Vec::new(), Vec::new());
+    for ((name, version), places) in places(taps) {
+        let Some(version) = version.map(|version| clean(version, 64)) else {
+            unknown.push(format!("{name} reports no version: {}", names(&places)));
+            continue;
+        };
+        match objection(&version, &table.analyzers[name]) {
+            Some(objection) => unsupported.push(format!("{name} {version} {objection}: {}", names(&places))),
+            None => supported.push(format!("{name} {version}")),
+        }
     }
-    let objections = Vec::from_iter(places_by_finding.iter().filter_map(
-        |((analyzer, objection), places)| {
-            Some(format!("{analyzer} {}: {}", objection.as_ref()?, names(places)))
-        },
-    ));
-    if objections.is_empty() {
-        let analyzers = Vec::from_iter(places_by_finding.into_keys().map(|(analyzer, _)| analyzer));
-        let found = format!(
-            "{}: supported, with the fixes known on {}",
-            analyzers.join(", "),
-            table.date
-        );
-        return Some(Check::ok(NAME, found));
+    if !unsupported.is_empty() {
+        let remedy = match platform {
+            Platform::Cluster => "name a supported image below `analyzers`, or update the appliance",
+            Platform::Machine => "install a supported Suricata, as from Debian 13's trixie-backports",
+        };
+        let found = [unsupported, unknown].concat().join("; ");
+        return Some(Check::warn(NAME, found, format!("{remedy}; see {PAGE}")));
     }
-    let remedy = match platform {
-        Platform::Cluster => "name a supported image below `analyzers`, or update the appliance",
-        Platform::Machine => "install a supported Suricata, as from Debian 13's trixie-backports",
-    };
-    let advice = format!("{remedy}; see docs/detect/analyzers.md#supported-versions");
-    Some(Check::warn(NAME, objections.join("; "), advice))
+    if !unknown.is_empty() {
+        let advice = format!("if you run that analyzer yourself, compare its version with {PAGE}");
+        return Some(Check::skip(NAME, unknown.join("; "), advice));
+    }
+    let found = format!(
+        "{}: supported, with the fixes known on {}",
+        supported.join(", "),
+        table.date
+    );
+    (!supported.is_empty()).then(|| Check::ok(NAME, found))
 }
 
 #[cfg(test)]
 mod tests {
     use serde_json::json;
+    use trawl_api::AnalyzerName;
 
     use super::*;
     use crate::doctor::Outcome;
@@ -137,10 +146,10 @@ mod tests {
     #[test]
     fn every_minimum_of_the_table_passes_and_the_date_is_named() {
         let table: Table = serde_json::from_str(TABLE).unwrap();
-        for name in AnalyzerName::ALL {
+        for name in AnalyzerName::ALL.iter().map(|name| name.as_str()) {
             assert!(table.analyzers[name].is_sorted_by_key(|series| numbers(&series.minimum)));
             for series in &table.analyzers[name] {
-                let check = check_of(&[(name.as_str(), Some(&series.minimum))]).unwrap();
+                let check = check_of(&[(name, Some(&series.minimum))]).unwrap();
                 assert_eq!(check.outcome, Outcome::Ok, "{check:?}");
                 assert!(check.found.ends_with(&table.date), "{check:?}");
             }
@@ -148,16 +157,17 @@ mod tests {
     }
 
     #[test]
-    fn old_and_unknown_versions_warn_with_their_nodes() {
+    fn old_versions_warn_and_unknown_ones_are_not_checked() {
         let old = ("Suricata", Some("7.0.10"));
         let check = check_of(&[old, ("Zeek", None), old]).unwrap();
         assert_eq!(check.outcome, Outcome::Warn);
         for words in [
             "Suricata 7.0.10 is of a series that has ended",
-            ": t on n0, t on n2; Zeek of an unknown version may lack",
+            ": t on n0, t on n2; Zeek reports no version: t on n1",
         ] {
             assert!(check.found.contains(words), "{check:?}");
         }
+        assert_eq!(check_of(&[("Suricata", None)]).unwrap().outcome, Outcome::Skip);
         assert_eq!(check_of(&[]), None);
     }
 }

@@ -37,7 +37,9 @@ pub(super) fn missing_indicator(outcome: &SearchOutcome<'_>, taps: &[&NetworkTap
             .any(|tap| !tap.spec.analyzers.zeek.enabled && !suricata_writes(tap, type_))
     };
     if !filter.ja4.is_empty() && taps.iter().any(|tap| !suricata_writes(tap, Tls)) {
-        Some("only alerts have a JA4 on a tap whose Suricata logs no TLS; add tls to Suricata's extraLogs")
+        Some(
+            "only alerts of Suricata 8 have a JA4 on a tap whose Suricata logs no TLS; add tls to Suricata's extraLogs",
+        )
     } else if !filter.hashes.is_empty() && lacks(File) {
         Some("a tap without Zeek has no hashes of files while Suricata's extraLogs is an empty list")
     } else if !filter.urls.is_empty() && lacks(Http) {
