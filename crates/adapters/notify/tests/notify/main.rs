@@ -1,4 +1,6 @@
-//! The program against receivers on the loopback interface. `TRAWL_ALERTMANAGER` names a real Alertmanager.
+//! The program against receivers on the loopback interface. `TRAWL_ALERTMANAGER` names a real Alertmanager, and `TRAWL_NTFY` a real ntfy.
+
+mod ntfy;
 
 use std::fs::{self, File, Permissions};
 use std::net::{SocketAddr, TcpListener};
