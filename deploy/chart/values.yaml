@@ -55,11 +55,11 @@ gateway:
   certificate: "" # trawl-gateway-tls
   privateKey: ""
 
-# Pin the images by digest for production. Suricata gets the rules of ET Open. `config.analyzers` has the other settings. If you name
+# A release adds the digests of these images. Suricata gets the rules of ET Open. `config.analyzers` has the other settings. If you name
 # an image there, neither image below is used, and neither is ET Open. With an empty image, a tap that enables the analyzer is Degraded.
 analyzers:
-  suricata: {image: "docker.io/jasonish/suricata:8.0"}
-  zeek: {image: "docker.io/zeek/zeek:8.0"}
+  suricata: {image: "docker.io/jasonish/suricata:8.0.9"}
+  zeek: {image: "docker.io/zeek/zeek:8.0.12"}
 
 # What the NetworkPolicies allow: docs/install/network.md. An empty list gets a default from the cluster and the values. Entries replace it:
 # {cidr, port}, {namespaceSelector, podSelector, port}, {port} for any address, `default` to keep the default too, or `none`.
@@ -150,7 +150,7 @@ archive:
 # Keeps observations in VictoriaLogs, for `trawlctl alerts` and `trawlctl search`: docs/install/search-engine.md.
 search:
   enabled: false
-  # 1.49 or newer. Pin it by digest for production.
+  # 1.50 or newer. A release adds its digest.
   image: docker.io/victoriametrics/victoria-logs:v1.52.0
   # Whole days.
   retention: 30d

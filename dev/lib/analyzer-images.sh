@@ -10,6 +10,8 @@ unpack_chart_image() {
   image=$(sed -n "s/^  $1: {image: \"\(.*\)\"}$/\1/p" "$DEV_DIR/../deploy/chart/values.yaml")
   IMAGE_ROOT=$WORK/$1-image/rootfs
   [ ! -d "$IMAGE_ROOT" ] || return 0
+  # skopeo refuses a tag beside a digest.
+  image=${image/:*@/@}
   skopeo copy --quiet "docker://${image:?the chart names no image of $1}" "oci:$WORK/$1-layout:chart"
   umoci unpack --image "$WORK/$1-layout:chart" "$WORK/$1-image"
 }

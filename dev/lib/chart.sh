@@ -20,6 +20,17 @@ pin_images() {
   for part in runner reporter sensor; do echo "$part: $(image $part)"; done >"$chart/manifests/images.yaml"
 }
 
+# pin_public_images: adds to each image in the chart's values the digest that its registry has for the tag.
+pin_public_images() {
+  local public image digest
+  mapfile -t public < <(grep -oP 'image: "?\K[^" ]+' "$chart/values.yaml" | grep -v @)
+  for image in "${public[@]}"; do
+    skopeo inspect --raw --retry-times 3 "docker://$image" >"$work/manifest" && digest=$(skopeo manifest-digest "$work/manifest") ||
+      die "cannot look up the digest of $image; skopeo's message is above. Give skopeo a mirror, or write the digest into deploy/chart/values.yaml"
+    sed -i "s|$image|&@$digest|" "$chart/values.yaml"
+  done
+}
+
 # blank_overlay NAME: with empty files in place of those of a site.
 blank_overlay() (
   cd "$work/deploy/overlays/$1" || exit
@@ -86,6 +97,7 @@ make_chart_and_manifests() {
   local out=$1 work=$2 images=$3 version=$4 registry=$5 kubectl=$6 chart=$2/trawl
   copy_sources
   pin_images
+  [ "$registry" = localhost/trawl ] || pin_public_images
   blank_overlay s3
   blank_overlay directory
   make_manifests

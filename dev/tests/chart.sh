@@ -35,6 +35,12 @@ for section in analyzers archive captured history network notifications openshif
 done
 equal "the operator fills the certificate, and no replacement can reach its key" "$(generated_secrets)" '["trawl-gateway-issued-tls"]'
 check "the analyzers have images and rules" 'suricata:image:docker.io/jasonish.*suricataUpdate.*zeek:image:docker.io/zeek' analyzers
+for name in Suricata Zeek; do
+  version=$(analyzers | grep -oiP "$name:image:[^:]*:\K[0-9.]+")
+  # shellcheck disable=SC2016 # for jq
+  succeeds "the image of $name has the first patched version of a supported series" \
+    jq -e --arg name $name --arg version "$version" 'any(.analyzers[$name][]; .minimum == $version)' "$DEV_DIR/../images/analyzer-series.json"
+done
 # The chart's value or a transformer replaces the image of engine.yaml; dev/tests/publish.sh renders the latter.
 images=$(grep -rhoP --exclude-dir=templates --exclude=engine.yaml '\b(image|newName): "?\K[\w.:/-]+' "$DEV_DIR/../deploy")
 empty "every image in deploy/ names its registry, as CRI-O demands" matching -vE '^(localhost|[^/]+\.[^/]+)/' <<<"$images"

@@ -12,7 +12,7 @@ PATH=$PATH:$(prebuilt cosign=3.0.4)
 
 PROGRAMS=${TRAWL_PROGRAMS:-$(target_directory)/debug}
 TRAWLCTL=$PROGRAMS/trawlctl TRAWL_KUBECTL=$("$DEV_DIR/tool" kubectl) VERSION=$("$DEV_DIR/release" --version)
-NAMESPACE=trawl-system REGISTRY=127.0.0.1:5000/owner/trawl WORK=$(mktemp -d)
+NAMESPACE=trawl-system REGISTRY=127.0.0.1:5000/owner/trawl PUBLIC_REGISTRY=127.0.0.1:5000/public WORK=$(mktemp -d)
 S=$WORK
 trap 'stop_process registry; rm -rf "$WORK"' EXIT
 cd "$WORK"
@@ -27,6 +27,37 @@ start_registry() {
   echo "{version: 0.1, storage: {filesystem: {rootdirectory: $WORK/registry}}, http: {addr: '${REGISTRY%%/*}'}}" >registry.yaml
   spawn registry nsenter --net="/run/netns/$NODE_NETNS" docker-registry serve "$WORK/registry.yaml"
   wait_for 30 "the registry" registry on_node curl -f --noproxy '*' "http://${REGISTRY%%/*}/v2/"
+}
+
+# The registry also stands in for the public one. skopeo gets that from the home directory, and runs on the node to reach it.
+redirect_public_registry() {
+  install -D /dev/stdin .config/containers/registries.conf <<TOML
+[[registry]]
+prefix = "docker.io"
+location = "$PUBLIC_REGISTRY"
+insecure = true
+TOML
+  install -D /dev/stdin bin/skopeo <<SH
+#!/bin/sh
+HOME=$WORK exec nsenter --net=/run/netns/$NODE_NETNS $(type -P skopeo) "\$@"
+SH
+}
+release() { PATH=$WORK/bin:$PATH "$DEV_DIR/release" --cluster --images images --registry $REGISTRY --out release; }
+public_images() { sed -n 's|.*image: "\?\(docker.io/[^"]*\).*|\1|p'; }
+
+test_public_images() {
+  local image
+  redirect_public_registry
+  start_registry
+  refuses "a release fails without the digest of a public image" 'cannot look up the digest of docker.io/' release
+  for image in $(public_images <"$DEV_DIR/../deploy/chart/values.yaml"); do
+    on_node skopeo copy --quiet --preserve-digests --dest-tls-verify=false oci-archive:images/zeek-stand-in.tar "docker://$PUBLIC_REGISTRY/${image#*/}"
+  done
+  release
+  stop_process registry
+  equal "the chart names each public image by version and digest" "$(helm show values release/trawl-*.tgz | public_images)" \
+    "$(public_images <"$DEV_DIR/../deploy/chart/values.yaml" | sed "s/\$/@${ZEEK_IMAGE#*@}/")"
+  lacks "so it allows no tags" allowTags helm template trawl release/trawl-*.tgz --set 'network.apiServer[0].port=6443'
 }
 
 # search_image [IMAGES]: in a shipped overlay with the search engine and with these entries of its own.
@@ -91,7 +122,7 @@ test_installation() {
 "$DEV_DIR/../images/pack" --out images --binaries "$PROGRAMS" --licenses --analyzers >/dev/null
 # shellcheck source=/dev/null
 . images/images.env
-"$DEV_DIR/release" --cluster --images images --registry $REGISTRY --out release
+test_public_images
 test_files
 test_signature
 test_push
