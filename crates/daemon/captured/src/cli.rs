@@ -164,7 +164,7 @@ Exit codes: 0 ended by Ctrl-C or --for, 1 failed, 2 wrong usage.")]
     #[command(after_help = "\
 Each line shows a setting, the right value, and what the difference does to captures. The daemon corrects the settings of a \
 mirror interface when it attaches it, and reverts them when it detaches it; it never changes a node's own interface. \
-docs/operate/nic-check.md lists each setting and the command that changes it.
+See docs/operate/nic-check.md.
 
 Examples:
   trawl-captured check eth1

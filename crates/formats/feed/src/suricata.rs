@@ -54,6 +54,13 @@ pub fn settings(program: &OsString, arguments: &[OsString]) -> io::Result<BTreeM
     Ok(pairs.map(|(name, value)| (name.into(), value.into())).collect())
 }
 
+/// The text of a file that Suricata must include beside [`private_log_arguments`]. Suricata 8 demands that the types of a log
+/// are a sequence, which `--set` cannot declare.
+#[must_use]
+pub fn private_log_include() -> String {
+    format!("%YAML 1.1\n---\n{OUTPUT}.eve-log.types: []\n")
+}
+
 /// The arguments that make a Suricata with these settings write alerts and statistics to [`EVE_FILE`], and no other file of
 /// records. Its usual records have the payload of traffic that raised no alert, such as FTP passwords.
 ///
