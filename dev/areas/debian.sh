@@ -5,9 +5,7 @@ budget=180 whole_budget=445
 needs='root'
 packages='@base @build @debian'
 libraries='installation'
-inputs='bin:trawl-captured bin:trawl-notify bin:trawl-standalone bin:trawl-traffic bin:trawlctl @included @release deploy/debian
-  deploy/systemd dev/analyzers dev/tests/archive-key.sh dev/tests/debian.sh docs/install/one-machine.md
-  docs/install/own-suricata.md CHANGELOG.md'
+inputs='@debian-tests dev/tests/archive-key.sh'
 
 area_debian() {
   set_up "debian: programs" test_programs

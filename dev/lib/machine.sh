@@ -16,11 +16,12 @@ on_machine() {
 # machine_shell COMMANDS: all of them run as root anyway, and sudo may be missing.
 machine_shell() { on_machine bash -euo pipefail -c "sudo() { \"\$@\"; }; $1"; }
 
+# boot_machine [ROOT]: a copy of this machine, or of the system in ROOT.
 boot_machine() {
   mkdir "$MACHINE_CGROUP" || die "cannot make a cgroup for the container; cgroup v2 must be mounted"
   # shellcheck disable=SC2016 # for the inner shell
   spawn machine bash -ec 'echo $$ >"$1/cgroup.procs"; exec "${@:2}"' - "$MACHINE_CGROUP" \
-    unshare --cgroup --ipc --mount --net --pid --uts --fork --kill-child "$DEV_DIR/lib/machine-init" "$S"
+    unshare --cgroup --ipc --mount --net --pid --uts --fork --kill-child "$DEV_DIR/lib/machine-init" "$S" "$@"
   adopt_child machine
   wait_for 60 "systemd in the container" machine test -S "/proc/$(pid_of machine)/root/run/systemd/private"
   wait_for 60 "its boot" machine on_machine systemctl is-active multi-user.target

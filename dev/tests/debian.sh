@@ -1,14 +1,15 @@
 #!/usr/bin/env bash
 # Builds the Debian packages from compiled programs, and follows docs/install/one-machine.md with them in a container with systemd.
 # TRAWL_PROGRAMS names the directory of the programs; the default is target/debug.
-#   usage: dev/tests/debian.sh [--short]   (without lintian and the second build)
+#   usage: dev/tests/debian.sh [--short | --debian-13]
+# --short leaves out lintian and the second build. So does --debian-13, whose container has Debian 13 and Suricata 8.
 set -euo pipefail
 PROGRAM=dev/tests/debian.sh
-for lib in lib/common lib/process lib/packages lib/node lib/machine tests/checks tests/one-machine; do
+for lib in lib/common lib/process lib/packages lib/node lib/machine lib/debian-13 tests/checks tests/one-machine; do
   # shellcheck disable=SC1090 # our own libraries
   . "$(dirname "${BASH_SOURCE[0]}")/../$lib.sh"
 done
-[[ $* = '' || $* = --short ]] || die "usage: $PROGRAM [--short]"
+[[ $* =~ ^(|--short|--debian-13)$ ]] || die "usage: $PROGRAM [--short | --debian-13]"
 need_root
 PROGRAMS=${TRAWL_PROGRAMS:-$(target_directory)/debug}
 UNITS=(trawl-captured "$SERVICE" trawl-attach@eth0)
@@ -128,6 +129,10 @@ test_notifications() {
 
 test_rotation() {
   local before
+  if ! on_machine grep -q copytruncate /etc/logrotate.d/suricata; then
+    empty "a rule that renames the log gets no rule of Trawl" on_machine find /etc/logrotate.d -name '*trawl*'
+    return
+  fi
   # The machine begins with an empty /var/lib.
   on_machine mkdir -p /var/lib/logrotate
   before=$(on_machine stat -c %i /var/log/suricata/eve.json)
@@ -204,7 +209,14 @@ test_removal() {
 
 test_files
 [ $# = 1 ] || test_quality
-boot_machine
+if [ "$*" = --debian-13 ]; then
+  need_debian_13
+  boot_machine "$DEBIAN_13_ROOT"
+  check "the container has Debian 13" '^13\.' on_machine cat /etc/debian_version
+  check "and Suricata 8" 'version 8\.' on_machine suricata -V
+else
+  boot_machine
+fi
 test_installation
 test_setup
 start_suricata

@@ -118,6 +118,8 @@ test_setup() {
   machine_shell "systemctl stop rules 'trawl-*'; rm -r /run/trawl*; ip link set enp5s0 down; systemctl start multi-user.target"
   succeeds "the sensor returns with its last rules" eventually 90 is_analyzing
   on_machine useradd --groups trawl-analysts analyst
+  check "doctor warns of Suricata 7, and accepts a patched Suricata 8" '^(warn +analyzers +Suricata 7\..* has ended|ok +analyzers +Suricata 8\.)' \
+    as_analyst trawlctl doctor
   send_datagram 192.0.2.1 6666 intrusion
   succeeds "an analyst sees an intrusion without sudo" eventually 30 intrusion_id
   id=$(intrusion_id) || true
