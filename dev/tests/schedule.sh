@@ -104,7 +104,7 @@ budgets() {
   succeeds "the gate and the core have a budget of at most 20 minutes" test "$core" -le "$CORE_LIMIT" -a "$CORE_LIMIT" -le 1200
   equal "a run has 30 minutes" "$RUN_LIMIT" 1800
   empty "every scheduled area fits beside the core" each_scheduled unless fits_beside_core
-  areas=$(sed -nE 's/^area_([a-z_]+)\(\).*/\1/p' dev/areas/*.sh | tr _ - | sort)
+  areas=$(sed -nE 's/^area_([a-z0-9_]+)\(\).*/\1/p' dev/areas/*.sh | tr _ - | sort)
   equal "every area has a budget" "$(printf '%s\n' "${!BUDGET[@]}" "${!WHOLE_BUDGET[@]}" | sort -u)" "$areas"
 }
 
@@ -139,8 +139,8 @@ inputs() {
 
 crate_inputs() {
   local feature='with_entries(if .key | startswith("kube@") then .value.build += ["feature"] else . end)'
-  equal "trawl-standalone makes no VM, Helm or cluster area due" "$(areas_with crates/node/standalone/src/main.rs)" 'debian dev evidence nix'
-  equal "nor does a web page" "$(areas_with crates/trawlctl/ui/src/live.js)" 'api-tools debian dev hostile macos nix store'
+  equal "trawl-standalone makes no VM, Helm or cluster area due" "$(areas_with crates/node/standalone/src/main.rs)" 'debian debian-13 dev evidence nix'
+  equal "nor does a web page" "$(areas_with crates/trawlctl/ui/src/live.js)" 'api-tools debian debian-13 dev hostile macos nix store'
   empty "the other areas open no page" uses_without crates/trawlctl/ui '"ui"|TestUi::|(trawlctl|TRAWLCTL).* ui\b|capture(", "| )report\b'
   empty "an area without trawl-appliance does not call it" uses_without crates/node/appliance trawl_appliance
   check "the other crates inside trawlctl make Helm due" '\bhelm helm-tunnel\b' areas_with crates/trawlctl/client/src/lib.rs
@@ -156,7 +156,7 @@ crate_inputs() {
 script_inputs() {
   empty "the file of an area makes only that area due" each_scheduled unless has_only_own_area_file
   empty "the scripts of its steps are among its inputs" each_scheduled undeclared_scripts
-  equal "a library makes the areas due that load it, also through another" "$(areas_with dev/lib/container-root.sh)" debian
+  equal "a library makes the areas due that load it, also through another" "$(areas_with dev/lib/container-root.sh)" 'debian debian-13'
   equal "the module of jq that builds the chart makes its areas due" "$(areas_with dev/lib/changes.jq)" 'helm helm-tunnel publish'
   equal "a toolchain makes the areas due that run it" "$(areas_with dev/toolchain/hubble/go.mod)" 'cluster cluster-faults hubble'
   empty "scripts load their libraries in a form that the schedule follows" unfollowed_loads
