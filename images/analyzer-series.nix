@@ -5,7 +5,7 @@ let
   seriesOf = version: builtins.head (builtins.match "([^.]*\\.?[^.]*).*" version);
 in
 {
-  judge =
+  supportStatus =
     name: package:
     let
       # Nix sorts a word before every number.
@@ -15,10 +15,12 @@ in
       );
       isTooNew = notOlder == [ ];
       needed = builtins.head notOlder;
+      # Nix sorts 9.0.1-rc1 after 9.0.1.
+      isPreRelease = builtins.match "${needed}-.*" version != null;
     in
     {
       inherit isTooNew name version;
-      fixedIn = if !isTooNew && isOlder version needed then needed else null;
+      fixedIn = if !isTooNew && (isOlder version needed || isPreRelease) then needed else null;
     };
 
   # The series that the flake can build by itself.

@@ -1,13 +1,13 @@
-# Suricata and Zeek: those of nixpkgs, or while they lack security fixes, the versions of analyzer-series.json from their sources.
+# Takes Suricata and Zeek from nixpkgs. While a package lacks security fixes, builds the version of analyzer-series.json from its source.
 pkgs:
 let
-  inherit (import ./analyzer-series.nix) buildable judge;
+  inherit (import ./analyzer-series.nix) buildable supportStatus;
   patched =
     name: package: build:
     let
       inherit (buildable name) minimum source;
     in
-    if (judge name package).fixedIn == null then package else build minimum source;
+    if (supportStatus name package).fixedIn == null then package else build minimum source;
 in
 {
   suricata = patched "Suricata" pkgs.suricata (

@@ -17,7 +17,7 @@ in
     else
       "${toString (year + 1)}-06-30";
   analyzers = [
-    (series.judge "Suricata" analyzers.suricata.package)
-    (series.judge "Zeek" analyzers.zeek.package)
+    (series.supportStatus "Suricata" analyzers.suricata.package)
+    (series.supportStatus "Zeek" analyzers.zeek.package)
   ];
 }

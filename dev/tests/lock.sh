@@ -48,11 +48,15 @@ check "a release of May ends with December" 'ended on 2026-12-31.*exit 1' lock c
 check "a release of November ends with June" 'ended on 2027-06-30.*exit 1' lock check TODAY=2027-07-01 LOCKED=2027-06-30
 check "an old Suricata is refused" 'Suricata is version 8.0.8.*analyzers.suricata.package.*exit 1' lock check SURICATA=8.0.8
 check "Suricata 8.0.9 passes" 'exit 0' lock check SURICATA=8.0.9
-for version in 7.2.2 8.0.10 8.2.2 9.0.0 ''; do
-  check "Zeek ${version:-without a version} is refused" "Zeek is version ${version:-unknown}.*exit 1" lock check ZEEK="$version"
-done
-check "Zeek's patched LTS series passes" 'exit 0' lock check ZEEK=8.0.100
-check "a series that the table lacks is refused" 'Zeek is version 9.1.0, which is newer.*exit 1' lock check ZEEK=9.1.0
+check "Zeek without a version is refused" 'Zeek is version unknown.*exit 1' lock check ZEEK=''
+while read -r version verdict; do
+  case $verdict in
+    'is supported') expected='exit 0' ;;
+    'is newer') expected="Zeek is version $version, which is newer.*exit 1" ;;
+    *) expected="Zeek is version $version.*exit 1" ;;
+  esac
+  check "Zeek $version is judged as by doctor: $verdict" "$expected" lock check ZEEK="$version"
+done < <(tail -n +2 "$DEV_DIR/../crates/trawlctl/client/src/doctor/version-cases.txt")
 lacks "a table of 90 days gets no warning" 'lock: warning' lock check TODAY=2027-02-19 LOCKED=2027-02-19
 check "an older table does, and passes" 'warning.*up to 2026-11-21.*exit 0' lock check TODAY=2027-02-20 LOCKED=2027-02-20
 check "a flake that does not evaluate is refused" 'unable to download exit 1' lock check OFFLINE=1

@@ -12,6 +12,7 @@ mod network;
 mod notifications;
 mod objects;
 mod refused_pods;
+mod reports;
 mod rights;
 mod search;
 mod sensor_nodes;

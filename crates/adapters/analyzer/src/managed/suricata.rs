@@ -9,6 +9,7 @@ pub mod updated;
 
 use std::path::Path;
 
+use semver::Version;
 use serde_json::json;
 use trawl_config::pods::AnalyzerSpec;
 use trawl_content::ContentError;
@@ -138,11 +139,8 @@ pub fn run_arguments(config: &str, logs: &str, veth: Option<&str>, threads: u32)
 /// Lets a load use the patterns that the check has compiled. The cache takes memory, so only versions that are known to prune
 /// it get one. It is in the supervisor's scratch directory, which a new container empties.
 pub fn cache_arguments(version: Option<&str>, scratch: &Path) -> Vec<String> {
-    let numbers = version
-        .unwrap_or_default()
-        .split(['.', '-'])
-        .map_while(|number| number.parse::<u32>().ok());
-    if numbers.lt([8, 0, 9]) {
+    let version = version.and_then(|version| Version::parse(version).ok());
+    if version < Some(Version::new(8, 0, 9)) {
         return Vec::new();
     }
     // Patterns in use are kept at any age.

@@ -3,6 +3,17 @@ use trawl_text::clean;
 
 /// Longest sentence of a check, in bytes.
 const MAX_TEXT: usize = 8192;
+/// Names in one line.
+const MAX_NAMES: usize = 5;
+
+/// Lists the first names, and counts the others.
+pub(super) fn names(all: &[String]) -> String {
+    let mut text = all.iter().take(MAX_NAMES).cloned().collect::<Vec<_>>().join(", ");
+    if all.len() > MAX_NAMES {
+        text.push_str(&format!(" and {} more", all.len() - MAX_NAMES));
+    }
+    text
+}
 
 /// How a check ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -108,6 +119,12 @@ impl Check {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn many_names_are_counted_and_not_listed() {
+        let all: Vec<String> = (0..8).map(|n| format!("j{n}")).collect();
+        assert_eq!(names(&all), "j0, j1, j2, j3, j4 and 3 more");
+    }
 
     #[test]
     fn a_line_has_its_outcome_first_and_the_advice_below() {

@@ -1,32 +1,18 @@
 //! Says how far back the taps reach.
 
 use k8s_openapi::jiff::Timestamp;
-use kube::ResourceExt;
-use trawl_api::{NetworkTap, TargetStatus, clean};
-use trawl_coverage::is_stale;
+use trawl_api::{NetworkTap, TargetStatus};
 use trawl_view::table::age;
 
 use super::check::Check;
+use super::reports;
 use crate::tap;
 
 pub const NAME: &str = "history";
 
 /// `None` when no node has a fresh report.
 pub fn summary(taps: &[NetworkTap], now: Timestamp) -> Option<Check> {
-    let mut targets: Vec<(String, &TargetStatus)> = Vec::new();
-    for tap in taps {
-        let fresh = tap
-            .status
-            .iter()
-            .flat_map(|status| &status.targets)
-            .filter(|target| !is_stale(target, now));
-        targets.extend(fresh.map(|target| {
-            (
-                format!("{} on {}", tap.name_any(), clean(&target.node_name, 253)),
-                target,
-            )
-        }));
-    }
+    let targets = Vec::from_iter(reports::fresh(taps, now));
     let advice = "see trawlctl tap describe NAME, and docs/investigate/history.md";
     let reach = |target: &TargetStatus| {
         target

@@ -9,7 +9,7 @@ use trawl_lifecycle::retention::is_postponed;
 use trawl_lifecycle::timing::Timing;
 
 use super::CheckContext;
-use super::check::Check;
+use super::check::{Check, names};
 use super::coverage::{POLICIES, TAPS, check_policies, check_taps};
 use super::stored_captures::CaptureReach;
 use super::versions;
@@ -21,8 +21,6 @@ const RETENTION: &str = "retention";
 const LEDGER: &str = "held captures";
 /// The operator deletes within minutes of the deadline.
 const LATE: Duration = Duration::from_secs(15 * 60);
-/// Names in one line.
-const MAX_NAMES: usize = 5;
 
 /// All taps, policies and captures.
 pub async fn check_all(context: &CheckContext, platform: Platform, has_engine: Option<bool>) -> Vec<Check> {
@@ -30,7 +28,7 @@ pub async fn check_all(context: &CheckContext, platform: Platform, has_engine: O
     let mut checks = match resource::all::<NetworkTap>(&context.client, &context.namespace).await {
         Ok(taps) => {
             let mut checks = check_taps(&taps, platform, has_engine, now);
-            checks.extend(versions::check(&taps, platform));
+            checks.extend(versions::check(&taps, platform, now));
             checks
         }
         Err(error) => vec![Check::of_error(TAPS, "the taps", &error)],
@@ -200,14 +198,6 @@ fn check_ledger(jobs: &[CaptureJob]) -> Check {
     )
 }
 
-pub(super) fn names(all: &[String]) -> String {
-    let mut text = all.iter().take(MAX_NAMES).cloned().collect::<Vec<_>>().join(", ");
-    if all.len() > MAX_NAMES {
-        text.push_str(&format!(" and {} more", all.len() - MAX_NAMES));
-    }
-    text
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
@@ -302,12 +292,6 @@ mod tests {
             "reason": "AuditUnavailable", "message": "", "lastTransitionTime": NOW}]});
         assert_eq!(check_ledger(&[job(NOW, waits)]).outcome, Outcome::Fail);
         assert_eq!(check_ledger(&[job(NOW, json!({}))]).outcome, Outcome::Ok);
-    }
-
-    #[test]
-    fn many_names_are_counted_and_not_listed() {
-        let all: Vec<String> = (0..8).map(|n| format!("j{n}")).collect();
-        assert_eq!(names(&all), "j0, j1, j2, j3, j4 and 3 more");
     }
 
     #[test]

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use kube::ResourceExt;
+use k8s_openapi::jiff::Timestamp;
+use semver::Version;
 use serde::Deserialize;
 use trawl_api::{NetworkTap, clean};
 
-use super::check::Check;
-use super::objects::names;
+use super::check::{Check, names};
+use super::reports;
 use crate::Platform;
 
 const NAME: &str = "analyzers";
@@ -24,57 +25,48 @@ struct Table {
 #[derive(Deserialize)]
 struct Series {
     /// Its first version without known vulnerabilities.
-    minimum: String,
+    minimum: Version,
 }
 
-fn numbers(version: &str) -> Vec<u32> {
-    Vec::from_iter(version.split(['.', '-']).map_while(|number| number.parse().ok()))
-}
-
-/// What speaks against a version. `None` if it is supported.
-fn objection(version: &str, supported: &[Series]) -> Option<String> {
-    let own = numbers(version);
-    let Some(own_series) = own.get(..2) else {
+/// Says why a version is not supported. `None` if it is.
+fn unsupported_reason(version: &str, supported: &[Series]) -> Option<String> {
+    let Ok(own) = Version::parse(version) else {
         return Some("may lack security fixes".into());
     };
-    let mut minimums = supported
-        .iter()
-        .map(|series| (&series.minimum, numbers(&series.minimum)));
-    match minimums.find(|(_, minimum)| minimum[..2] >= *own_series) {
+    let series = |version: &Version| (version.major, version.minor);
+    let mut minimums = supported.iter().map(|series| &series.minimum);
+    match minimums.find(|minimum| series(minimum) >= series(&own)) {
         None => Some("is newer than the series that Trawl supports".into()),
-        Some((text, minimum)) if minimum[..2] > *own_series => Some(format!(
-            "is of a series that has ended, and needs an upgrade to {text}"
+        Some(minimum) if series(minimum) > series(&own) => Some(format!(
+            "is of a series that has ended, and needs an upgrade to {minimum}"
         )),
-        Some((text, minimum)) => (own < minimum).then(|| format!("lacks the security fixes of {text}")),
+        Some(minimum) => (own < *minimum).then(|| format!("lacks the security fixes of {minimum}")),
     }
 }
 
 /// The taps and nodes that run each analyzer in each version.
-fn places(taps: &[NetworkTap]) -> BTreeMap<(&str, Option<&str>), Vec<String>> {
+fn places(taps: &[NetworkTap], now: Timestamp) -> BTreeMap<(&str, Option<&str>), Vec<String>> {
     let mut places = BTreeMap::<_, Vec<String>>::new();
-    for tap in taps {
-        for target in tap.status.iter().flat_map(|status| &status.targets) {
-            for analyzer in &target.analyzers {
-                let place = format!("{} on {}", tap.name_any(), clean(&target.node_name, 253));
-                let key = (analyzer.name.as_str(), analyzer.version.as_deref());
-                places.entry(key).or_default().push(place);
-            }
+    for (place, report) in reports::fresh(taps, now) {
+        for analyzer in &report.analyzers {
+            let key = (analyzer.name.as_str(), analyzer.version.as_deref());
+            places.entry(key).or_default().push(place.clone());
         }
     }
     places
 }
 
-/// `None` when no node reports an analyzer.
-pub fn check(taps: &[NetworkTap], platform: Platform) -> Option<Check> {
+/// Warns of analyzers whose versions are not supported. `None` when no fresh report has an analyzer.
+pub fn check(taps: &[NetworkTap], platform: Platform, now: Timestamp) -> Option<Check> {
     let table: Table = serde_json::from_str(TABLE).expect("the table is valid");
     let (mut supported, mut unsupported, mut unknown) = (Vec::new(), Vec::new(), Vec::new());
-    for ((name, version), places) in places(taps) {
+    for ((name, version), places) in places(taps, now) {
         let Some(version) = version.map(|version| clean(version, 64)) else {
             unknown.push(format!("{name} reports no version: {}", names(&places)));
             continue;
         };
-        match objection(&version, &table.analyzers[name]) {
-            Some(objection) => unsupported.push(format!("{name} {version} {objection}: {}", names(&places))),
+        match unsupported_reason(&version, &table.analyzers[name]) {
+            Some(reason) => unsupported.push(format!("{name} {version} {reason}: {}", names(&places))),
             None => supported.push(format!("{name} {version}")),
         }
     }
@@ -107,6 +99,10 @@ mod tests {
     use crate::doctor::Outcome;
 
     fn check_of(reports: &[(&str, Option<&str>)]) -> Option<Check> {
+        check_at("2026-03-01T12:00:05Z", reports)
+    }
+
+    fn check_at(now: &str, reports: &[(&str, Option<&str>)]) -> Option<Check> {
         let targets = reports.iter().enumerate().map(|(number, (name, version))| {
             json!({"nodeName": format!("n{number}"), "interface": "i", "reporterInstance": "r", "packetsObserved": 7,
                 "heartbeatTime": "2026-03-01T12:00:00Z", "duplication": "Unknown", "rejectedRecords": 0,
@@ -114,31 +110,31 @@ mod tests {
         });
         let tap = json!({"metadata": {"name": "t"}, "spec": {"type": "MirrorInterface", "analyzers": {}},
             "status": {"targets": Vec::from_iter(targets)}});
-        check(&[serde_json::from_value(tap).unwrap()], Platform::Cluster)
+        check(
+            &[serde_json::from_value(tap).unwrap()],
+            Platform::Cluster,
+            now.parse().unwrap(),
+        )
     }
 
     #[test]
     fn only_a_patched_version_of_a_listed_series_is_supported() {
         let supported = ["8.0.11", "9.0.1"].map(|minimum| Series {
-            minimum: minimum.into(),
+            minimum: minimum.parse().unwrap(),
         });
-        for version in ["8.0.11", "8.0.100", "9.0.1", "9.0.2-rc1"] {
-            assert_eq!(objection(version, &supported), None, "{version}");
+        for case in include_str!("version-cases.txt").lines().skip(1) {
+            let (version, verdict) = case.split_once(' ').unwrap();
+            let reason = unsupported_reason(version, &supported).unwrap_or("is supported".into());
+            assert!(reason.contains(verdict), "{version} {reason}");
         }
-        for (version, words) in [
-            ("7.2.2", "has ended, and needs an upgrade to 8.0.11"),
-            ("8.0.9", "fixes of 8.0.11"),
-            ("8.0", "fixes of 8.0.11"),
-            ("8.2.2", "has ended, and needs an upgrade to 9.0.1"),
-            ("9.0.0", "fixes of 9.0.1"),
-            ("9.1.0-dev.12", "is newer"),
-            ("10.0.0", "is newer"),
-            ("9", "may lack"),
-            ("", "may lack"),
-        ] {
-            assert!(
-                objection(version, &supported).unwrap().contains(words),
-                "{version}"
+    }
+
+    #[test]
+    fn version_of_a_sensor_that_has_stopped_reporting_is_not_judged() {
+        for version in ["7.0.10", "8.0.100"] {
+            assert_eq!(
+                check_at("2026-03-01T13:00:00Z", &[("Suricata", Some(version))]),
+                None
             );
         }
     }
@@ -147,9 +143,9 @@ mod tests {
     fn every_minimum_of_the_table_passes_and_the_date_is_named() {
         let table: Table = serde_json::from_str(TABLE).unwrap();
         for name in AnalyzerName::ALL.iter().map(|name| name.as_str()) {
-            assert!(table.analyzers[name].is_sorted_by_key(|series| numbers(&series.minimum)));
+            assert!(table.analyzers[name].is_sorted_by_key(|series| series.minimum.clone()));
             for series in &table.analyzers[name] {
-                let check = check_of(&[(name, Some(&series.minimum))]).unwrap();
+                let check = check_of(&[(name, Some(&series.minimum.to_string()))]).unwrap();
                 assert_eq!(check.outcome, Outcome::Ok, "{check:?}");
                 assert!(check.found.ends_with(&table.date), "{check:?}");
             }
