@@ -2,13 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
+use std::fs::{self, Permissions};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 /// The name of the EVE log in a log directory.
 pub const EVE_FILE: &str = "eve.json";
+const YAML_HEADER: &str = "%YAML 1.1\n---\n";
 /// An index beyond the user's outputs.
 const OUTPUT: &str = "outputs.9999";
 
@@ -54,11 +57,21 @@ pub fn settings(program: &OsString, arguments: &[OsString]) -> io::Result<BTreeM
     Ok(pairs.map(|(name, value)| (name.into(), value.into())).collect())
 }
 
-/// The text of a file that Suricata must include beside [`private_log_arguments`]. Suricata 8 demands that the types of a log
+/// Writes YAML settings to a file that Suricata may read as another user, and returns the argument that includes it.
+///
+/// # Errors
+/// The file cannot be written.
+pub fn include(path: &Path, settings: &str) -> io::Result<OsString> {
+    fs::write(path, format!("{YAML_HEADER}{settings}\n"))?;
+    fs::set_permissions(path, Permissions::from_mode(0o644))?;
+    Ok(OsString::from_iter([OsStr::new("--include="), path.as_os_str()]))
+}
+
+/// The settings that Suricata must [`include`] beside [`private_log_arguments`]. Suricata 8 demands that the types of a log
 /// are a sequence, which `--set` cannot declare.
 #[must_use]
 pub fn private_log_include() -> String {
-    format!("%YAML 1.1\n---\n{OUTPUT}.eve-log.types: []\n")
+    format!("{OUTPUT}.eve-log.types: []")
 }
 
 /// The arguments that make a Suricata with these settings write alerts and statistics to [`EVE_FILE`], and no other file of

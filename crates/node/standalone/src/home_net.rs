@@ -1,11 +1,8 @@
 //! Completes the `HOME_NET` of the Suricata on the feed, whose package has no IPv6 in it.
 
-use std::io::Write;
-use std::os::unix::fs::PermissionsExt;
-
 use anyhow::Context as _;
 use tempfile::NamedTempFile;
-use trawl_analyzer::settings::{YAML_HEADER, network_variables};
+use trawl_analyzer::settings::network_variables;
 use trawl_feed::suricata;
 
 use crate::cli::FeedArgs;
@@ -23,13 +20,12 @@ pub fn complete(feed: &mut FeedArgs) -> anyhow::Result<Option<NamedTempFile>> {
         value.map_or_else(String::new, |value| format!("{name}: \"{value}\""))
     });
     let write = || {
-        let mut file = tempfile::Builder::new().prefix("trawl-networks-").tempfile()?;
-        write!(file, "{YAML_HEADER}{}", network_variables(&[], &[], &own))?;
-        // Suricata runs as another user.
-        file.as_file().set_permissions(PermissionsExt::from_mode(0o644))?;
-        std::io::Result::Ok(file)
+        let file = tempfile::Builder::new().prefix("trawl-networks-").tempfile()?;
+        let include = suricata::include(file.path(), &network_variables(&[], &[], &own))?;
+        std::io::Result::Ok((file, include))
     };
-    let file = write().context("cannot write the home networks for Suricata to a temporary file")?;
-    feed.program.extend(["--include".into(), file.path().into()]);
+    let (file, include) =
+        write().context("cannot write the home networks for Suricata to a temporary file")?;
+    feed.program.push(include);
     Ok(Some(file))
 }

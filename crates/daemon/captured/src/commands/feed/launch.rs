@@ -1,7 +1,6 @@
 //! Starts the program without privileges, and gives a Suricata the files that it needs for that.
 
-use std::fs::{self, Permissions};
-use std::os::unix::fs::{PermissionsExt, chown};
+use std::os::unix::fs::chown;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -90,11 +89,10 @@ impl Launch {
             .with_context(|| format!("cannot use {} for the logs of Suricata", path.display()))?;
         message!("Suricata logs to {}", path.display());
         let (logs, directory) = (log.path(), std::path::absolute(directory)?);
-        let include = directory.join("private-log.yaml");
-        fs::write(&include, suricata::private_log_include())
-            .and_then(|()| fs::set_permissions(&include, Permissions::from_mode(0o644)))
-            .with_context(|| format!("cannot write {}", include.display()))?;
-        self.command.arg("--include").arg(include);
+        let file = directory.join("private-log.yaml");
+        let include = suricata::include(&file, &suricata::private_log_include());
+        self.command
+            .arg(include.with_context(|| format!("cannot write {}", file.display()))?);
         self.command.arg("-l").arg(&logs).args([
             format!("--set=unix-command.filename={}/command.socket", logs.display()),
             format!("--set=pid-file={}/suricata.pid", directory.display()),

@@ -1,6 +1,7 @@
 //! A copy of Suricata's rule directory for a user who may not read it. `suricata-update` creates it for root alone.
 
 use std::collections::BTreeMap;
+use std::ffi::{OsStr, OsString};
 use std::fs::{self, File, Permissions};
 use std::io;
 use std::os::unix::fs::{PermissionsExt, chown};
@@ -9,6 +10,7 @@ use std::time::SystemTime;
 
 use tempfile::TempDir;
 use trawl_account::Account;
+use trawl_feed::suricata;
 
 const SETTINGS: &str = "rules.yaml";
 const RULES: &str = "rules";
@@ -22,6 +24,7 @@ pub(super) struct RuleCopy {
     source: PathBuf,
     /// Suricata's group may read it. It stays root's own, so that Suricata cannot redirect the next copy.
     directory: TempDir,
+    argument: OsString,
     copied: Versions,
 }
 
@@ -38,14 +41,11 @@ impl RuleCopy {
         fs::set_permissions(&path, Permissions::from_mode(0o750))?;
         // Not with --set, which a reload of the rules forgets.
         let rules = serde_json::json!(path.join(RULES));
-        fs::write(
-            path.join(SETTINGS),
-            format!("%YAML 1.1\n---\ndefault-rule-path: {rules}\n"),
-        )?;
-        fs::set_permissions(path.join(SETTINGS), Permissions::from_mode(0o644))?;
+        let argument = suricata::include(&path.join(SETTINGS), &format!("default-rule-path: {rules}"))?;
         let mut new = Self {
             source: source.into(),
             directory,
+            argument,
             copied: Versions::new(),
         };
         new.update()?;
@@ -53,8 +53,8 @@ impl RuleCopy {
     }
 
     /// Makes Suricata read the copy.
-    pub fn argument(&self) -> String {
-        format!("--include={}", self.directory.path().join(SETTINGS).display())
+    pub fn argument(&self) -> &OsStr {
+        &self.argument
     }
 
     /// Copies what has changed, for Suricata's next reload.
