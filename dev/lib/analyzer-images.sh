@@ -11,7 +11,7 @@ unpack_chart_image() {
   IMAGE_ROOT=$WORK/$1-image/rootfs
   [ ! -d "$IMAGE_ROOT" ] || return 0
   # skopeo refuses a tag beside a digest.
-  image=${image/:*@/@}
+  image=$(sed -E 's|:[^:/]*@|@|' <<<"$image")
   skopeo copy --quiet "docker://${image:?the chart names no image of $1}" "oci:$WORK/$1-layout:chart"
   umoci unpack --image "$WORK/$1-layout:chart" "$WORK/$1-image"
 }

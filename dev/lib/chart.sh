@@ -1,6 +1,9 @@
 # shellcheck shell=bash
 # Makes the Helm chart and the plain manifests of a release with kustomize, so that deploy/ and crds/ are their only source.
 
+# is_unpublished REGISTRY: whether the images stay on this machine.
+is_unpublished() { [ "$1" = localhost/trawl ]; }
+
 . "$DEV_DIR/../images/parts.sh"
 
 copy_sources() {
@@ -97,7 +100,7 @@ make_chart_and_manifests() {
   local out=$1 work=$2 images=$3 version=$4 registry=$5 kubectl=$6 chart=$2/trawl
   copy_sources
   pin_images
-  [ "$registry" = localhost/trawl ] || pin_public_images
+  is_unpublished "$registry" || pin_public_images
   blank_overlay s3
   blank_overlay directory
   make_manifests

@@ -29,7 +29,7 @@ start_registry() {
   wait_for 30 "the registry" registry on_node curl -f --noproxy '*' "http://${REGISTRY%%/*}/v2/"
 }
 
-# The registry also stands in for the public one. skopeo gets that from the home directory, and runs on the node to reach it.
+# redirect_public_registry: makes skopeo ask the test's registry instead of the public one. skopeo runs on the node to reach it.
 redirect_public_registry() {
   install -D /dev/stdin .config/containers/registries.conf <<TOML
 [[registry]]

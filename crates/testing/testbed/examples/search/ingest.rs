@@ -38,7 +38,7 @@ pub struct Cost {
     pub sender_cpu: Duration,
     pub disk_bytes: u64,
     pub engine_peak_mib: u64,
-    pub alerts: u64,
+    pub alert_count: u64,
     /// The first alert of each chunk that has one.
     pub sample_alerts: Vec<Observation>,
 }
@@ -138,7 +138,7 @@ impl Senders {
         confirm: impl AsyncFnOnce(u64) -> Result<()>,
     ) -> Result<Cost> {
         let (mut office, mut sample_alerts) = (Office::new(total, Timestamp::now()), Vec::new());
-        let (mut observations, mut alerts) = (0, 0);
+        let (mut observations, mut alert_count) = (0, 0);
         let (began, mut making_up) = (cpu(ClockId::ProcessCPUTime), Duration::ZERO);
         let mut chunk = Vec::new();
         while observations < total {
@@ -151,7 +151,7 @@ impl Senders {
                 .iter()
                 .filter(|one| one.observation_type == ObservationType::Signature);
             sample_alerts.extend(new_alerts.clone().next().cloned());
-            alerts += new_alerts.count() as u64;
+            alert_count += new_alerts.count() as u64;
             making_up += cpu(ClockId::ThreadCPUTime) - before;
             send(&chunk).await?;
             observations += chunk.len();
@@ -170,7 +170,7 @@ impl Senders {
             sender_cpu,
             disk_bytes: self.metric("vl_data_size_bytes")? as u64,
             engine_peak_mib: self.metric("process_resident_memory_peak_bytes")? as u64 >> 20,
-            alerts,
+            alert_count,
             sample_alerts,
         })
     }

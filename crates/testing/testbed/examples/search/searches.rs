@@ -140,7 +140,10 @@ pub async fn measure(senders: &Senders, cost: &Cost) -> Result<Column> {
     {
         let run = async |alert: &Observation| {
             let (answer, elapsed) = client.search(&request(&json!(alert))).await?;
-            ensure!(is_right(&answer, cost.alerts), "{title}: wrong answer: {answer}");
+            ensure!(
+                is_right(&answer, cost.alert_count),
+                "{title}: wrong answer: {answer}"
+            );
             Ok(elapsed)
         };
         column.push((title, times(alerts, run).await?));
