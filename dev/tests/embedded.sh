@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # An embedded appliance on a real k3s keeps capturing through what happens to a sensor that is left alone.
-# Arguments name the cases to run after the first boot; the default is all of them.
+# Arguments name the cases to run after the first boot; the default is all of them. The case upgrade makes its own first boot.
 set -euo pipefail
 PROGRAM=dev/tests/embedded.sh
-for lib in ../lib/{common,installation,embedded} checks; do
+for lib in ../lib/{common,installation,embedded,old-release} checks; do
   # shellcheck disable=SC1090 # our own libraries
   . "$(dirname "${BASH_SOURCE[0]}")/$lib.sh"
 done
@@ -423,6 +423,63 @@ test_firewall() {
 is_port_open() { on_laptop socat -u /dev/null "TCP:$SENSOR_ADDRESS:$1,connect-timeout=3" 2>/dev/null; }
 wait_for_status_line() { wait_for 60 "'$1' in the status" "$SENSOR" status_has -F "$1"; }
 
+# The state and the trawl.json of 0.4.0 go through an update.
+test_upgrade() {
+  local system objects harmless old_mark old_alert started
+  system=$(old_system)
+  power_off $AGENT; power_off "$SENSOR"
+  rm -rf --one-file-system "${S:?}/$SENSOR/var"
+  sensor_configuration '.history.size = "0"' | configure_container "$SENSOR"
+  first_boot "$SENSOR" "$system" "$MIRROR"
+  wait_for 600 "the tap and the policy of 0.4.0" "$SENSOR" is_detecting 0
+  wait_for 120 "the sensor to deliver to the search engine" "$SENSOR" is_delivering
+  wait_for 120 "the flow history on disk" "$SENSOR" status_has 'flow history on disk .* back to'
+  connect_laptop
+  harmless=$(openssl rand -hex 16)
+  in_office desk socat -u - "UDP-SENDTO:$WEB:7777" <<<"$harmless"
+  alert
+  PROGRAMS=$OLD_PROGRAMS wait_for 120 "trawlctl alerts to list the alert" "$SENSOR" lists_alert
+  wait_for 120 "the archive to have it" "$SENSOR" archive_has '.events == 1'
+  old_mark=$MARK old_alert=$ALERT objects=$(starter_objects)
+
+  shut_down
+  system=$(build_system embedded) started=$(date +%s)
+  boot_container "$SENSOR" "$system" up "$MIRROR"
+  wait_for 600 "the pods of this version" "$SENSOR" has_only_current_images
+  wait_for 600 "the tap and the policy" "$SENSOR" is_detecting "$started"
+  equal "the tap and the policy are the same objects" "$(starter_objects)" "$objects"
+  verify
+  wait_for 120 "trawlctl alerts to list the old alert" "$SENSOR" lists_alert "$old_alert"
+  trawlctl capture create --for "$old_alert" --with-context --download "$S/upgraded.pcapng"
+  succeeds "the old flow comes from the archive" jq -e .archive "$S/upgraded.pcapng.manifest.json"
+  succeeds "it has its datagram" grep -qaF "$old_mark" "$S/upgraded.pcapng"
+  succeeds "and its context the flow before it" grep -qaF "$harmless" "$S/upgraded.pcapng"
+
+  alert; verify
+  wait_for 120 "the archive to have both alerts, and a key" "$SENSOR" archive_has '.events == 2 and .encrypted'
+  succeeds "the ledger is whole" in_container "$SENSOR" trawlctl audit verify --file /var/lib/trawl/audit/ledger.jsonl
+  succeeds "a backup has the key" in_container "$SENSOR" sh -c 'trawl-appliance backup - | tar -t | grep archive.key'
+  shut_down
+  empty "the new alert is not stored in clear text" matching -rlaF "$MARK" "$S/$SENSOR/var/lib/trawl/archive"
+}
+starter_objects() { kube get networktap/mirror capturepolicy/alerts -o 'jsonpath={.items[*].metadata.uid}'; }
+
+# old_system: /etc of 0.4.0, from a store of its own.
+old_system() (
+  set -e
+  S=$S/old PROGRAMS=$OLD_PROGRAMS
+  need_old_release "$S/tree"
+  prepare_stand_in >&2
+  stand_in_build "$S/tree/dev/nix/stand-in/containers.nix" --attr embedded
+)
+
+has_only_current_images() {
+  local image
+  for image in $(kube get pods -l '!job-name' -o 'jsonpath={..spec.containers[*].image}' || echo unanswered); do
+    grep -qF "$image" "$S/$SENSOR$K3S/server/manifests/trawl.yaml" || return
+  done
+}
+
 check_isolation() { in_container "$SENSOR" systemctl start trawl-check-network-policies; }
 # k3s may write its rules again at any moment.
 notices_missing_rules() {
@@ -460,8 +517,9 @@ trap on_exit EXIT
 trap 'exit 130' INT TERM
 
 step "the stand-in"; prepare_stand_in; build_system embedded >/dev/null; site_up
-[ $# -gt 0 ] || set -- archive flow_history password damaged_key firewall isolation link_down renewal start_without_link dhcp_without_router rollback restore sizing proxy join
-for name in first_boot "$@"; do
+[ $# -gt 0 ] || set -- archive flow_history password damaged_key firewall isolation link_down renewal start_without_link dhcp_without_router rollback restore sizing proxy join upgrade
+[ "$*" = upgrade ] || set -- first_boot "$@"
+for name; do
   step "${name//_/ }"
   "test_$name"
   [ "$FAILED" = 0 ] || die "$FAILED checks have failed"

@@ -4,33 +4,21 @@
 # TRAWL_OLD_PROGRAMS may name a directory with the programs of 0.4.0; otherwise they are built once.
 set -euo pipefail
 PROGRAM=upgrade
-for lib in ../lib/common ../lib/prebuilt ../lib/overlay ../lib/analyst ../lib/operations checks; do
+for lib in ../lib/common ../lib/prebuilt ../lib/old-release ../lib/overlay ../lib/analyst ../lib/operations checks; do
   # shellcheck disable=SC1090 # our own libraries
   . "$(dirname "${BASH_SOURCE[0]}")/$lib.sh"
 done
 need_helm
 
-OLD_COMMIT=d096a22f
-OLD_PROGRAMS=${TRAWL_OLD_PROGRAMS:-$TOOL_CACHE/programs-$OLD_COMMIT}
 NAMESPACE=trawl-system RULE=1000099 WORK=$(mktemp -d)
 WEBHOOK_HOST=trawl-webhook.$NAMESPACE.svc
 trap 'rm -rf "$WORK"' EXIT
 # shellcheck source=/dev/null
 . "$TRAWL_IMAGES/images.env"
 
-build_old_programs() {
-  (cd "$WORK/old" && CARGO_TARGET_DIR=$WORK/target CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=0 cargo build --workspace --bins --locked)
-  find "$WORK/target/debug" -maxdepth 1 -type f -executable -exec install -D -t "$OLD_PROGRAMS.new" {} +
-  mv -T "$OLD_PROGRAMS.new" "$OLD_PROGRAMS"
-  rm -r "$WORK/target"
-}
-
-# load_old_release: loads its images, and writes its chart into $WORK/release. Its scripts ask git for their files, so it is a clone.
+# load_old_release: loads its images, and writes its chart into $WORK/release.
 load_old_release() {
-  git clone --quiet --shared --no-checkout "$DEV_DIR/.." "$WORK/old"
-  git -C "$WORK/old" checkout --quiet --detach $OLD_COMMIT || die "the repository lacks the commit $OLD_COMMIT: fetch its whole history"
-  [[ -n ${TRAWL_OLD_PROGRAMS:-} || -d $OLD_PROGRAMS ]] || build_old_programs
-  printf '#!/bin/sh\nexec %q "$@"\n' "$DEV_DIR/tool" >"$WORK/old/dev/tool"
+  need_old_release "$WORK/old"
   "$WORK/old/images/pack" --out "$WORK/images" --binaries "$OLD_PROGRAMS" --load "$CONTAINERD_SOCKET" >/dev/null
   "$WORK/old/dev/release" --out "$WORK/release" --images "$WORK/images"
 }

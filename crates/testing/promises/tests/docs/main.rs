@@ -12,6 +12,7 @@ mod kubectl;
 mod length;
 mod links;
 mod manual;
+mod old_release;
 mod page_paths;
 mod programs;
 mod resources;

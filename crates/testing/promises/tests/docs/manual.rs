@@ -60,10 +60,10 @@ pub fn pages(directory: &Path) -> Vec<PathBuf> {
     pages
 }
 
-/// The examples of all pages.
+/// The examples of all pages, and those of the last release.
 pub fn examples() -> Vec<Example> {
     let repository = repository();
-    let mut examples = vec![];
+    let mut examples = crate::old_release::examples();
     for page in pages(&repository) {
         let name = page.strip_prefix(&repository).expect("a page of the repository");
         if !HISTORY.iter().any(|past| name.starts_with(past)) {
