@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-about="the README's commands, 'cargo install --git' and the build of the packages, as a user with sudo in a new Debian 12"
+about="the README's commands, 'cargo install --git', and the packages up to an investigated alert, as a user with sudo in a new Debian 12"
 tiers='full:150'
 whole_budget=8400
 needs='root'

@@ -65,6 +65,7 @@ packages_of() {
       build) expand_packages @base @build ;;
       release | browser) expand_packages "@$name" ;;
       python) echo python3-pip ;;
+      sensor) expand_packages suricata suricata-update ;;
       bench) expand_packages @base @build @kernel @peers python3 suricata ;;
       bench-link) expand_packages @link; packages_of bench ;;
       bench-commands) echo zstd; packages_of bench ;;

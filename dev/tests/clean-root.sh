@@ -75,6 +75,12 @@ install_with_cargo() {
     "$DEV_DIR/tests/install.sh" --binaries "$ROOT/home/user/.cargo/bin"
 }
 
+# make_sensor: boots the root, and installs the packages there again, because a container starts without Trawl's settings.
+make_sensor() {
+  confirming_apt as_user 'sudo apt purge trawl trawlctl; sudo apt install dbus ethtool python3'
+  succeeds "the README's two commands make a sensor, whose alert is investigated" "$DEV_DIR/tests/first-sensor.sh" "$ROOT" "$CHECKOUT/release"
+}
+
 make_root
 copy_rustup
 git clone --quiet --no-local "$DEV_DIR/.." "$CHECKOUT"
@@ -87,7 +93,8 @@ for part; do
       as_printed 'sudo dev/packages '
       as_printed 'dev/release --debian '
       as_printed 'sudo apt install ' confirming_apt
-      succeeds "the installed programs start" as_user 'PATH=/usr/bin; trawlctl --version; trawl-captured --version; trawl-standalone --version' ;;
+      succeeds "the installed programs start" as_user 'PATH=/usr/bin; trawlctl --version; trawl-captured --version; trawl-standalone --version'
+      make_sensor ;;
     *) die "no part '$part'; there are demo, test, install and packages" ;;
   esac
 done
