@@ -244,7 +244,7 @@ mod stored {
 
     #[test]
     fn policies_on_a_sensors_disk_stay_whole_and_valid() {
-        for version in ["d7bf8c57", "0.4.0"] {
+        for version in ["d7bf8c57", "0.4.0", "0.5.0"] {
             let released = document(&format!("{version}/sensor/policies.json"));
             let armed = ArmedPolicies::deserialize(&released).unwrap();
             assert_whole(&json!(armed), &released);

@@ -18,12 +18,19 @@ use trawl_events::event::Event;
 use trawl_policy::Outcome;
 
 const VERSIONS: [&str; 4] = ["b9d0b08", "801334b0", "d7bf8c57", "0.4.0"];
+/// A directory without jobs.
+const STATE_0_5: &str = "0.5.0/standalone-state";
+
+fn open_copy(fixture: &str) -> (TempDir, Directory) {
+    let root = tempfile::tempdir().unwrap();
+    stored::copy(fixture, root.path());
+    let directory = Directory::open(root.path()).unwrap();
+    (root, directory)
+}
 
 /// A copy of the directory, its finished job, and the job that `kill -9` has interrupted.
 fn open(version: &str) -> (TempDir, Directory, [CaptureJob; 2]) {
-    let root = tempfile::tempdir().unwrap();
-    stored::copy(&format!("{version}/standalone"), root.path());
-    let directory = Directory::open(root.path()).unwrap();
+    let (root, directory) = open_copy(&format!("{version}/standalone"));
     let mut jobs: Vec<_> = directory.jobs().unwrap().collect();
     jobs.sort_by_key(|job| job.status.is_none());
     (root, directory, jobs.try_into().unwrap())
@@ -81,12 +88,15 @@ fn key_jobs_and_capture_are_read_whole() {
 
 #[test]
 fn log_is_continued_at_the_stored_cursor() {
-    for version in VERSIONS {
-        let (root, directory, _) = open(version);
+    let fixtures = VERSIONS.map(|version| format!("{version}/standalone"));
+    for fixture in fixtures.iter().map(String::as_str).chain([STATE_0_5]) {
+        let (root, directory) = open_copy(fixture);
         let log = root.path().join("eve.json");
-        // A copy has another inode.
         let mut cursors = read_json(&root, ".state/cursor.json");
-        cursors[0]["inode"] = json!(log.metadata().unwrap().ino());
+        let read: Vec<trawl_tail::Cursor> = serde_json::from_value(cursors.clone()).unwrap();
+        assert_whole(&json!(read), &cursors);
+        // A copy has another inode. The cursors of rotated files come first.
+        cursors[read.len() - 1]["inode"] = json!(log.metadata().unwrap().ino());
         fs::write(directory.cursor_file(), cursors.to_string()).unwrap();
         let text = fs::read_to_string(&log).unwrap();
         let new = text
@@ -189,6 +199,7 @@ fn misses_problems_and_archive_source_are_read_whole() {
         "d7bf8c57/standalone",
         "d7bf8c57/standalone-misses",
         "0.4.0/standalone",
+        STATE_0_5,
     ] {
         let output = stored::path(fixture);
         for (name, read) in [
@@ -199,6 +210,15 @@ fn misses_problems_and_archive_source_are_read_whole() {
             assert_whole(&read, &stored::document(&format!("{fixture}/.state/{name}.json")));
         }
     }
+}
+
+#[test]
+fn only_the_stored_ambiguous_filter_still_starts() {
+    let starts = |filter| never_record::check(filter, &stored::path(STATE_0_5)).is_ok();
+    assert_eq!(
+        ["src net 10.8.0.0/24", "src net 10.7.0.0/24"].map(starts),
+        [true, false]
+    );
 }
 
 #[tokio::test]
@@ -224,7 +244,7 @@ async fn interrupted_capture_is_salvaged_with_its_packets() {
 
 #[test]
 fn archived_alert_keeps_its_description_and_fingerprint() {
-    for version in ["d7bf8c57", "0.4.0"] {
+    for version in ["d7bf8c57", "0.4.0", "0.5.0"] {
         let released = stored::document(&format!("{version}/archived-alert.json"));
         let description = released["description"].as_str().unwrap();
         let alert: trawl_policy::archive::ArchivedEvent = serde_json::from_str(description).unwrap();

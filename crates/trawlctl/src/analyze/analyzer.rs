@@ -126,3 +126,26 @@ fn home_networks(path: &Path) -> Result<Vec<IpNet>, Failure> {
         |word| parse_network(word).ok_or_else(|| unreadable(path.display(), format!("{word} is no network")));
     text.split_whitespace().map(parse).collect()
 }
+
+#[cfg(test)]
+mod stored {
+    use super::*;
+
+    #[test]
+    fn rules_and_home_networks_of_a_sensor_are_read_whole() {
+        let args = ClusterArgs {
+            local: Some(Some(trawl_fixtures::stored::path("0.5.0/standalone-state"))),
+            ..ClusterArgs::default()
+        };
+        let output = sensor_output(&args).unwrap().unwrap();
+        assert_eq!(
+            rules::load(&[output.join(trawl_local::RULES)]).unwrap()[0].rules,
+            3
+        );
+        let home = home_networks(&output.join(trawl_local::HOME_NETWORKS)).unwrap();
+        assert_eq!(
+            home,
+            ["10.9.0.0/24", "2001:db8::/32"].map(|network| network.parse::<IpNet>().unwrap())
+        );
+    }
+}

@@ -5,6 +5,7 @@ mod bucket;
 mod captures;
 mod documents;
 mod ledger;
+mod machine;
 
 use std::path::Path;
 use std::process::{Command, Output};

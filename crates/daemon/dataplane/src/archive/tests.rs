@@ -1,5 +1,7 @@
 //! Timeouts and bounds, by a clock that the test moves. The engine's tests have the way of the packets.
 
+mod stored;
+
 use std::time::{Duration, Instant};
 
 use proptest::prelude::*;

@@ -63,8 +63,10 @@ mod stored {
 
     #[test]
     fn clock_and_losses_are_read_whole() {
-        let mut read = json!(SavedState::read(&path("d7bf8c57/archive-variants")).unwrap());
-        read["version"] = json!(1);
-        assert_whole(&read, &document("d7bf8c57/archive-variants/archive.json"));
+        for archive in ["d7bf8c57/archive-variants", "0.5.0/archive-variants"] {
+            let mut read = json!(SavedState::read(&path(archive)).unwrap());
+            read["version"] = json!(1);
+            assert_whole(&read, &document(&format!("{archive}/archive.json")));
+        }
     }
 }

@@ -10,27 +10,31 @@ use std::path::Path;
 use std::sync::Arc;
 
 use serde_json::json;
-use trawl_control::{ArchiveRule, ArchiveTerms, FlowIdentity, ListArchive, TapIdentity};
+use trawl_control::{ArchiveRule, ArchiveTerms, Authentication, FlowIdentity, ListArchive, TapIdentity};
 use trawl_fixtures::stored::{self, assert_whole};
 use trawl_fixtures::wait;
 
-use crate::archive::{Archive, ArchiveSettings, Deposit, FlowKey, FlowPart, StoredEvent};
-use crate::{ArchiveKey, DiskSpace, Packet};
+use crate::archive::{Archive, ArchiveSettings, Deposit, FlowKey, FlowPart, StoredEvent, TapKey};
+use crate::segment::SegmentName;
+use crate::{ArchiveKey, DiskSpace, EncryptionKey, Packet, Segment, Snapshot, Walk};
 
 const VARIANTS: &str = "d7bf8c57/archive-variants";
+const VARIANTS_0_5: &str = "0.5.0/archive-variants";
 const ARCHIVES: [&str; 3] = ["d7bf8c57/archive", "d7bf8c57/archive-encrypted", VARIANTS];
 /// Each has several rules.
-const CLAIMED_ARCHIVES: [&str; 3] = [
+const CLAIMED_ARCHIVES: [&str; 4] = [
     "0.4.0/archive",
     "0.4.0/archive-encrypted",
     "0.4.0/archive-variants",
+    VARIANTS_0_5,
 ];
-const RINGS: [&str; 5] = [
+const RINGS: [&str; 6] = [
     "d7bf8c57/history",
     "d7bf8c57/history-encrypted",
     "d7bf8c57/history-losses",
     "0.4.0/archive/flows",
     "0.4.0/archive-encrypted/flows",
+    "0.5.0/archive-variants/flows",
 ];
 
 fn tap() -> TapIdentity {
@@ -76,7 +80,7 @@ fn fields_and_variants_keep_their_position_and_value() {
 
 #[test]
 fn archives_list_every_event_and_loss() {
-    for fixture in [ARCHIVES, CLAIMED_ARCHIVES].concat() {
+    for fixture in [&ARCHIVES[..], &CLAIMED_ARCHIVES].concat() {
         let directory = tempfile::tempdir().unwrap();
         let request = ListArchive {
             tap: tap(),
@@ -197,17 +201,81 @@ fn contexts_and_marked_flows_get_their_stored_keys() {
 
 #[test]
 fn archives_keep_the_state_of_their_archiver() {
-    for fixture in ["0.4.0/archive", "0.4.0/archive-encrypted"] {
+    let key = TapKey::from(&tap());
+    for (fixture, key, file) in [
+        ("0.4.0/archive", key, "resume.json"),
+        ("0.4.0/archive-encrypted", key, "resume.json"),
+        (VARIANTS_0_5, key, "resume.json"),
+        (VARIANTS_0_5, key.urgent(), "resume-urgent.json"),
+    ] {
         let directory = tempfile::tempdir().unwrap();
         let archive = open_copy(fixture, directory.path());
         // This waits until the archive is open.
         archive.flow_of((&tap()).into(), "event-0").unwrap();
-        let state = archive.resume_state((&tap()).into()).unwrap();
+        let state = archive.resume_state(key).unwrap();
         assert_eq!(
             str::from_utf8(&state).unwrap(),
-            stored::text(&format!("{fixture}/resume.json"))
+            stored::text(&format!("{fixture}/{file}"))
         );
     }
+}
+
+#[test]
+fn block_without_a_tap_stays_unauthenticated() {
+    let directory = tempfile::tempdir().unwrap();
+    let archive = open_copy(VARIANTS_0_5, directory.path());
+    let flows = ["event-0", "event-1"].map(|event| archive.flow_of((&tap()).into(), event).unwrap());
+    assert_eq!(
+        flows.map(|flow| flow.authentication),
+        [Authentication::Authenticated, Authentication::NotAuthenticated]
+    );
+}
+
+#[test]
+fn stored_index_has_the_day_of_a_distant_packet() {
+    const DAY_NS: u64 = 86_400 * crate::SECOND_NS;
+    let directory = tempfile::tempdir().unwrap();
+    let (archive, key) = (open_copy(VARIANTS_0_5, directory.path()), TapKey::from(&tap()));
+    let event_ns = archive.flow_of(key, "event-0").unwrap().event.time_ns;
+    let blocks = |days_before: u64| {
+        let ns = event_ns - days_before * DAY_NS;
+        archive
+            .blocks_of(key, &(ns..ns + 1), wait::TIMEOUT, || true)
+            .0
+            .len()
+    };
+    assert_eq!([2, 3, 4].map(blocks), [0, 1, 0]);
+}
+
+#[test]
+fn minor_context_and_evicted_contexts_are_found() {
+    let directory = tempfile::tempdir().unwrap();
+    let archive = open_copy(VARIANTS_0_5, directory.path());
+    let key = FlowKey::of_hosts([10, 9, 0, 1].into(), Some([10, 9, 0, 2].into()));
+    let context = archive
+        .context_of((&tap()).into(), key, &(0..u64::MAX), 0)
+        .unwrap();
+    assert_eq!((context.parts.len(), context.evicted.len()), (1, 1));
+}
+
+/// The first block names one host, and the second stands for any host.
+#[test]
+fn flow_history_names_the_hosts_that_gave_way() {
+    let archive = stored::path(VARIANTS_0_5);
+    let ring = archive.join("flows/1f3833a299cf676354adc211faea0699");
+    let keys = [EncryptionKey::read(&archive.join("test.key")).unwrap()];
+    let load = |name| Arc::new(Segment::load(&ring, name, &keys).unwrap());
+    let segments = SegmentName::list(&ring).unwrap().into_iter().map(load).collect();
+    let (mut walk, mut named) = (Walk::new(0, false), Vec::new());
+    walk.extend(&Snapshot { segments }, u64::MAX);
+    while let Some(step) = walk.step(&|_, _| false) {
+        if let Some(keys) = step.keys().filter(|_| step.is_cut) {
+            named.push(
+                [7, 8].map(|host| keys.names_cut_host([[10, 9, 0, host].into(), [10, 9, 0, 2].into()])),
+            );
+        }
+    }
+    assert_eq!(named, [[true, false], [true, true]]);
 }
 
 #[test]

@@ -347,6 +347,14 @@ mod tests {
         }
     }
 
+    #[test]
+    fn stored_drop_in_is_read_whole() {
+        let text = trawl_fixtures::stored::text("0.5.0/setup.conf");
+        let line = text.lines().find_map(|line| line.strip_prefix("X-BeforeSetup="));
+        let released = serde_json::from_str(line.unwrap()).unwrap();
+        trawl_fixtures::stored::assert_whole(&serde_json::json!(Earlier::parse(&text)), &released);
+    }
+
     #[tokio::test]
     async fn undo_follows_no_link_of_the_service() {
         let root = tempfile::tempdir().unwrap();

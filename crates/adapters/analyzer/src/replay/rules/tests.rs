@@ -114,3 +114,10 @@ fn only_a_change_of_what_a_rule_matches_makes_it_new() {
     assert_ne!(first.fingerprint(), changed.fingerprint());
     assert!(first.can_alert() && !silent.can_alert());
 }
+
+/// `new-rules.json` stores fingerprints. With other values, every rule would be new after an upgrade.
+#[test]
+fn fingerprint_keeps_its_stored_value() {
+    let rules = parse(&rule(1, "content:\"a\"; rev:1;"));
+    assert_eq!(rules[0].fingerprint(), 0xd3bd_afa0_41bc_f39d);
+}

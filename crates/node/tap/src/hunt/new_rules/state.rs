@@ -170,3 +170,20 @@ mod tests {
         assert_eq!(hunted(&mut state, [1, 2], true), [0; 0]);
     }
 }
+
+#[cfg(test)]
+mod stored {
+    use trawl_analyzer::replay::rules::{Rule, parse};
+    use trawl_fixtures::stored::{assert_whole, document, text};
+
+    use super::*;
+
+    #[test]
+    fn state_is_read_whole_and_knows_its_rules() {
+        let released = document("0.5.0/standalone-state/.state/new-rules.json");
+        let state = State::deserialize(&released).unwrap();
+        assert_whole(&serde_json::json!(state), &released);
+        let rules = parse(&text("0.5.0/standalone-state/suricata.rules"));
+        assert_eq!(state.known, Some(rules.iter().map(Rule::fingerprint).collect()));
+    }
+}
