@@ -1,6 +1,6 @@
 //! The filter for an event, also where its packets have other addresses than it names.
 
-use crate::{Address, AddressForm, Protocol, Template, Values};
+use crate::{Address, AddressForm, Port, Protocol, Template, Values};
 use trawl_api::TriggerType;
 use trawl_events::details::Signature;
 use trawl_events::observation::Flow;
@@ -61,12 +61,21 @@ pub struct RenderedFilter {
     pub compiled: Filter,
 }
 
+/// The ports of source and destination. One of them may be 0, if the protocol has ports.
+fn ports(flow: &Flow) -> [Option<u16>; 2] {
+    match flow.ports() {
+        Some(ports) if flow.known_protocol().is_some_and(Protocol::has_ports) => ports.map(Some),
+        _ => [flow.source.port, flow.destination.port].map(|port| port.map(Port::get)),
+    }
+}
+
 fn values(flow: &Flow, alert: Option<&Signature>) -> Values {
+    let [source_port, destination_port] = ports(flow);
     Values {
         source_ip: Some(flow.source.ip),
-        source_port: flow.source.port,
+        source_port,
         destination_ip: Some(flow.destination.ip),
-        destination_port: flow.destination.port,
+        destination_port,
         protocol: flow.known_protocol(),
         rule_id: alert.map(|alert| alert.rule_id),
         severity: alert.map(|alert| alert.severity),
@@ -128,11 +137,11 @@ fn compile(text: String, tunnel_port: Option<u16>) -> Result<RenderedFilter, Fai
 
 /// Selects both directions of `flow` by its ports and the address of its server.
 fn flow_without(flow: &Flow, client: Address) -> Option<String> {
-    let (client, server) = match flow.is_from_client(client) {
-        true => (flow.source, flow.destination),
-        false => (flow.destination, flow.source),
+    let [source_port, destination_port] = ports(flow);
+    let (client_port, server_port, host) = match flow.is_from_client(client) {
+        true => (source_port?, destination_port?, flow.destination.ip),
+        false => (destination_port?, source_port?, flow.source.ip),
     };
-    let (client_port, server_port, host) = (client.port?.get(), server.port?.get(), server.ip);
     let protocol = flow.known_protocol()?;
     let direction = |server, client| {
         format!(

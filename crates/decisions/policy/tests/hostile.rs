@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use trawl_api::TriggerType;
 use trawl_filter::{Options, compile_with};
 use trawl_fixtures::encapsulations::{Conversation, Encapsulation, pcap};
-use trawl_policy::{Address, Port, Protocol, Template, Values};
+use trawl_policy::{Address, Protocol, Template, Values};
 
 const TEMPLATE: &str = "host {{source.ip}} and host {{destination.ip}} and {{protocol}} and port {{source.port}} \
                         and port {{destination.port}}";
@@ -16,9 +16,9 @@ fn render(Conversation { client, server }: Conversation) -> String {
     let address = |end: SocketAddr| Address::parse(&end.ip().to_string()).ok();
     let values = Values {
         source_ip: address(client),
-        source_port: Port::new(client.port().into()).ok(),
+        source_port: Some(client.port()),
         destination_ip: address(server),
-        destination_port: Port::new(server.port().into()).ok(),
+        destination_port: Some(server.port()),
         protocol: Some(Protocol::Tcp),
         ..Values::default()
     };

@@ -133,9 +133,9 @@ fn trigger_packet(event: &TriggerSnapshot, spec: &CaptureJobSpec) -> Option<Trig
     })
 }
 
-/// Suricata states the port 0 for protocols that have none.
+/// A snapshot leaves out the port 0. Two zeros also stand for ports that the analyzer could not read.
 fn ports(flow: &FlowSnapshot, protocol: Option<Protocol>) -> Option<[u16; 2]> {
-    let port = |port: Option<i32>| u16::try_from(port?).ok();
+    let port = |port: Option<i32>| u16::try_from(port.unwrap_or(0)).ok();
     let has_ports = matches!(protocol?, Protocol::Tcp | Protocol::Udp | Protocol::Sctp);
     Some([port(flow.source_port)?, port(flow.destination_port)?])
         .filter(|ports| has_ports && *ports != [0, 0])
@@ -221,6 +221,16 @@ mod tests {
                 "protocol": protocol});
             let expected = format!("src host fd00::1 and dst host fd00::2{word}");
             assert_eq!(packet(flow, Value::Null).filter, expected);
+        }
+    }
+
+    #[test]
+    fn single_absent_port_is_port_0() {
+        for (port, expected) in [(Some(80), Some([0, 80])), (None, None)] {
+            let flow = json!({"sourceIP": "10.0.0.1", "destinationIP": "10.0.0.2", "destinationPort": port,
+                "protocol": "TCP"});
+            let details = packet(flow, json!({"ruleID": 1, "severity": 1})).details;
+            assert_eq!(details.flow.unwrap().ports, expected);
         }
     }
 }

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use trawl_filter::{FilterError, Options, Warning};
 
-use crate::{Address, Port, Protocol, RenderError, Severity, Template, Values};
+use crate::{Address, Protocol, RenderError, Severity, Template, Values};
 
 /// Version of IP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -61,12 +61,7 @@ impl Event {
                 [0xfd12, 0x3456, 0x789a, 0xbcde, 0xf012, 0x3456, 0x789a, 0xbcd2].into(),
             ),
         };
-        let port = |number| {
-            self.protocol
-                .has_ports()
-                .then(|| Port::new(number).ok())
-                .flatten()
-        };
+        let port = |number| self.protocol.has_ports().then_some(number);
         Values {
             source_ip: Some(Address::from(source)),
             source_port: port(49_152),

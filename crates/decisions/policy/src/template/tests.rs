@@ -4,7 +4,7 @@ use proptest::prelude::*;
 use trawl_filter::lexer::{self, TokenKind};
 
 use super::*;
-use crate::{Address, Event, Port, Protocol, Severity};
+use crate::{Address, Event, Protocol, Severity};
 
 const ALERT: TriggerType = TriggerType::SuricataAlert;
 const DROP: TriggerType = TriggerType::HubbleDrop;
@@ -12,9 +12,9 @@ const DROP: TriggerType = TriggerType::HubbleDrop;
 fn values() -> Values {
     Values {
         source_ip: Address::parse("10.0.0.50").ok(),
-        source_port: Port::new(49_832).ok(),
+        source_port: Some(49_832),
         destination_ip: Address::parse("2001:db8::1").ok(),
-        destination_port: Port::new(443).ok(),
+        destination_port: Some(443),
         protocol: Some(Protocol::Tcp),
         rule_id: Some(7),
         severity: Severity::new(1).ok(),
@@ -285,7 +285,7 @@ fn any_values() -> impl Strategy<Value = Values> {
         }),
         any::<[u8; 4]>().prop_map(|v4| IpAddr::from(std::net::Ipv4Addr::from(v4).to_ipv6_mapped())),
     ];
-    let port = 1_u32..=65_535;
+    let port = 0..=u16::MAX;
     (
         (address.clone(), address),
         (port.clone(), port),
@@ -296,9 +296,9 @@ fn any_values() -> impl Strategy<Value = Values> {
         .prop_map(
             |((source, destination), (from, to), protocol, rule_id, severity)| Values {
                 source_ip: Some(Address::from(source)),
-                source_port: Port::new(from).ok(),
+                source_port: Some(from),
                 destination_ip: Some(Address::from(destination)),
-                destination_port: Port::new(to).ok(),
+                destination_port: Some(to),
                 protocol: Some(Protocol::COMMON[protocol]),
                 rule_id: Some(rule_id),
                 severity: Severity::new(severity).ok(),

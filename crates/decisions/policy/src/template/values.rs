@@ -1,6 +1,6 @@
 //! The values of an event that templates can name.
 
-use trawl_events::values::{Address, Port, Protocol, Severity};
+use trawl_events::values::{Address, Protocol, Severity};
 
 use crate::Placeholder;
 
@@ -10,11 +10,11 @@ pub struct Values {
     /// Address of the sender.
     pub source_ip: Option<Address>,
     /// Port of the sender.
-    pub source_port: Option<Port>,
+    pub source_port: Option<u16>,
     /// Address of the receiver.
     pub destination_ip: Option<Address>,
     /// Port of the receiver.
-    pub destination_port: Option<Port>,
+    pub destination_port: Option<u16>,
     /// Transport protocol.
     pub protocol: Option<Protocol>,
     /// Id of the signature.
@@ -30,8 +30,8 @@ impl Values {
         match placeholder {
             Placeholder::SourceIp => self.source_ip.map(|a| a.to_string()),
             Placeholder::DestinationIp => self.destination_ip.map(|a| a.to_string()),
-            Placeholder::SourcePort => self.source_port.map(|p| p.get().to_string()),
-            Placeholder::DestinationPort => self.destination_port.map(|p| p.get().to_string()),
+            Placeholder::SourcePort => self.source_port.map(|p| p.to_string()),
+            Placeholder::DestinationPort => self.destination_port.map(|p| p.to_string()),
             Placeholder::Protocol => self.protocol.map(|p| p.to_string()),
             Placeholder::RuleId => self.rule_id.map(|id| id.to_string()),
             Placeholder::Severity => self.severity.map(|s| s.get().to_string()),
@@ -70,7 +70,7 @@ impl AddressForm {
             (Self::PlainOrMapped, Some(mapped)) => format!("({plain} or {mapped})"),
             (Self::ByPort(unknown), _) if address == Some(unknown) => {
                 filter.truncate(filter.trim_end().strip_suffix("host")?.len());
-                format!("port {}", port?.get())
+                format!("port {}", port?)
             }
             _ => plain,
         };

@@ -232,3 +232,34 @@ fn stored_decision_has_the_reasons_of_a_bounded_number_of_policies() {
         (0, 17, 484)
     );
 }
+
+#[test]
+fn single_port_0_is_a_value_for_the_template() {
+    let capture = json!({"filterTemplate": "port {{source.port}} and port {{destination.port}}"});
+    for (changes, expected) in [
+        (json!({"src_port": 0}), "port 0 and port 443"),
+        (json!({"dest_port": 0, "proto": "UDP"}), "port 1000 and port 0"),
+        (
+            json!({"src_port": 0, "dest_port": 0}),
+            "no value for {{source.port}}",
+        ),
+        (
+            json!({"src_port": 0, "proto": "ICMP"}),
+            "no value for {{source.port}}",
+        ),
+    ] {
+        let found = result(
+            &mut engine(ON_ALERTS, json!({"capture": capture})),
+            &alert(0, changes),
+        );
+        assert!(found.contains(expected), "{found}");
+    }
+}
+
+#[test]
+fn unverified_address_with_port_0_selects_its_flow() {
+    let event = alert(0, json!({"src_port": 0, "http": {"xff": "10.0.0.1"}}));
+    let job = job(json!({"filterTemplate": "host {{source.ip}}"}), &event);
+    assert!(selects(&job, "10.0.0.7 0", "10.0.0.2 443"));
+    assert!(!selects(&job, "10.0.0.7 1000", "10.0.0.2 443"));
+}

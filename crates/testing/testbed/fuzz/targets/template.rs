@@ -5,7 +5,7 @@
 use libfuzzer_sys::fuzz_target;
 use trawl_api::TriggerType;
 use trawl_filter::{Options, lexer};
-use trawl_policy::{Address, Port, Protocol, Severity, Template, Values, check};
+use trawl_policy::{Address, Protocol, Severity, Template, Values, check};
 
 /// Stands in a copy of every text, and must stand in no message.
 const MARK: &str = "confidential0815";
@@ -21,7 +21,7 @@ fn event(bytes: &[u8]) -> Values {
         };
         Some(Address::from(address))
     };
-    let port = |at: usize| Port::new(u32::from(u16::from_be_bytes([byte(at), byte(at + 1)]))).ok();
+    let port = |at: usize| Some(u16::from_be_bytes([byte(at), byte(at + 1)]));
     Values {
         source_ip: address(0),
         source_port: port(32),
