@@ -133,8 +133,7 @@ impl Captures {
             .policies()
             .iter()
             .any(|own| own.spec.armed && Some(&own.reference.name) == policy);
-        // A capture that was cut to spare the disk has not been interrupted.
-        if !is_armed || self.directory.has_job(&job) || self.directory.disk.has_cut_recently() {
+        if !is_armed || self.directory.has_job(&job) {
             return;
         }
         match self.directory.create_job(job, Timestamp::now()) {

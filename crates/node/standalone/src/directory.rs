@@ -25,7 +25,7 @@ use trawl_lifecycle::capture::event_captured;
 use trawl_recorder::{Failure, Recording, annotated_copy_path, run_record_path};
 use trawl_util::{Flush, replace_file};
 
-use crate::disk_budget::DiskBudget;
+use crate::disk_budget::{DiskBudget, result_of_cut};
 use crate::{print, summary};
 pub use export_numbers::ExportNumbers;
 pub use exports::Exports;
@@ -191,6 +191,7 @@ impl Directory {
             completed_at: Some(Time(now)),
             packet_count: recording.and_then(|recording| recording.manifest.packet_count.try_into().ok()),
             conditions: Vec::from_iter(verdict.map(|verdict| merge(&[], &event_captured(verdict), 0, now))),
+            runner_result: recording.and_then(result_of_cut),
             failure: result.as_ref().err().map(|error| CaptureFailure {
                 reason: error
                     .downcast_ref::<Failure>()

@@ -10,7 +10,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
-use trawl_api::{FailureReason, StopReason};
+use trawl_api::{CaptureJobStatus, FailureReason, Outcome, RunnerResult, StopReason};
 use trawl_config::pods::RecordingSpec;
 use trawl_control::CaptureReserve;
 use trawl_coverage::disk::of_room;
@@ -20,6 +20,8 @@ use trawl_policy::sources::SHOWN_FOR;
 use trawl_recorder::{Failure, Recorder, Recording, SigtermTime};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
+/// The problem of a recording that the budget has ended.
+pub const CUT_SHORT: &str = "cut short to keep the reserve of the disk free";
 
 pub struct DiskBudget {
     directory: PathBuf,
@@ -49,7 +51,7 @@ impl DiskBudget {
         measure(&self.directory, reserve)
     }
 
-    pub fn has_cut_recently(&self) -> bool {
+    fn has_cut_recently(&self) -> bool {
         self.last_cut.lock().is_some_and(|at| at.elapsed() < SHOWN_FOR)
     }
 
@@ -113,10 +115,8 @@ impl DiskBudget {
         };
         if is_cut_short {
             *self.last_cut.lock() = Some(Instant::now());
-            let problem = recording
-                .problem
-                .insert("cut short to keep the reserve of the disk free".into());
-            tracing::warn!(capture = spec.job.name, "a capture was {problem}");
+            recording.problem = Some(CUT_SHORT.into());
+            tracing::warn!(capture = spec.job.name, "a capture was {CUT_SHORT}");
         }
         Ok(recording)
     }
@@ -127,6 +127,27 @@ impl DiskBudget {
             sleep(CHECK_INTERVAL).await;
         }
     }
+}
+
+/// The result to store with the job, if the budget has ended its recording.
+pub fn result_of_cut(recording: &Recording) -> Option<RunnerResult> {
+    (recording.problem.as_deref() == Some(CUT_SHORT)).then(|| RunnerResult {
+        outcome: Outcome::Failed,
+        reason: Some(FailureReason::CaptureFailed),
+        stop_reason: Some(recording.manifest.stop_reason),
+        packet_count: None,
+        size_bytes: None,
+        sha256: None,
+        store_room_bytes: Some(0),
+        exit_code: FailureReason::CaptureFailed.exit_code(),
+        message: recording.problem.clone(),
+    })
+}
+
+/// Whether a stored status has the [`result_of_cut`].
+pub fn was_cut(status: &CaptureJobStatus) -> bool {
+    let result = status.runner_result.as_ref();
+    result.is_some_and(|result| result.store_room_bytes == Some(0))
 }
 
 pub fn measure(directory: &Path, reserve: Option<CaptureReserve>) -> Result<CaptureRoom, String> {
