@@ -137,6 +137,9 @@ impl ObservedCondition {
 /// Longest condition reason, in bytes.
 pub const MAX_REASON_BYTES: usize = 64;
 /// Turns `observed` into a Condition, with its message sanitized and cut. The transition time of `previous` is kept while the status is the same.
+///
+/// A time in the future is from before the clock was set back, and becomes `now`. The time only moves back, so writers with
+/// different clocks agree after one write.
 pub fn merge(
     previous: &[Condition],
     observed: &ObservedCondition,
@@ -147,7 +150,7 @@ pub fn merge(
     let last_transition_time = previous
         .iter()
         .find(|c| c.type_ == observed.type_.as_str() && c.status == status)
-        .map_or(Time(now), |c| c.last_transition_time.clone());
+        .map_or(Time(now), |c| Time(c.last_transition_time.0.min(now)));
     Condition {
         type_: observed.type_.as_str().into(),
         status: status.into(),

@@ -380,6 +380,11 @@ fn sensor_that_never_reports_an_archive_degrades_the_policy() {
     let mut scene = Scene::new(ON_ALERTS);
     scene.set_archive(Value::Null);
     scene.policy.status = Some(scene.status());
+    // The clock is set back by an hour.
+    for condition in &mut scene.policy.status.as_mut().unwrap().conditions {
+        condition.last_transition_time.0 += Duration::from_secs(3600);
+    }
+    scene.policy.status = Some(scene.status());
     scene.shows("FlowsArchived", "Armed Unknown ArchiveUnknown");
     for condition in &mut scene.policy.status.as_mut().unwrap().conditions {
         condition.last_transition_time.0 -= Duration::from_secs(60);

@@ -38,6 +38,17 @@ fn another_reason_alone_does_not_move_the_transition_time() {
 }
 
 #[test]
+fn future_transition_time_is_corrected_once_by_all_writers() {
+    let observed = ready(ConditionStatus::True);
+    let mut stored = merge(&[], &observed, 1, at(3600));
+    // Two writers take turns, and their clocks differ by 30 s.
+    for now in [10, 41, 12, 43] {
+        stored = merge(&[stored], &observed, 1, at(now));
+        assert_eq!(stored.last_transition_time, Time(at(10)));
+    }
+}
+
+#[test]
 fn true_counts_only_at_the_current_generation() {
     let conditions = [merge(&[], &ready(ConditionStatus::True), 1, at(10))];
     assert!(is_true(&conditions, ConditionType::Ready, 1));
