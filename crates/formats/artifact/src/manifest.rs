@@ -249,7 +249,7 @@ impl DiskPart {
     pub const MIN_ENCRYPTED_FLOW_BYTES: u64 = 1024;
 
     /// The frames that the history left out on purpose. `lostHistory` includes them.
-    pub(crate) fn left_out(&self) -> u64 {
+    fn left_out(&self) -> u64 {
         let cut_off = self.cut_off.map_or(0, |cut_off| cut_off.packets);
         cut_off.saturating_add(self.encrypted.unwrap_or(0))
     }
@@ -320,12 +320,18 @@ impl Manifest {
         Some(self.loss_balance?.lost_writer.saturating_sub(last))
     }
 
+    /// The packets that were lost in the history, without those that it left out on purpose.
+    pub fn lost_in_history(&self) -> Option<u64> {
+        let left_out = self.disk.as_ref().map_or(0, DiskPart::left_out);
+        Some(self.loss_balance?.lost_history.saturating_sub(left_out))
+    }
+
     /// The losses of all stages that were measured.
     pub fn lost(&self) -> Option<u64> {
         let balance = self.loss_balance?;
         let stages = [
             self.lost_writing(),
-            Some(balance.lost_history),
+            self.lost_in_history(),
             balance.lost_ring,
             balance.lost_nic,
         ];

@@ -141,8 +141,7 @@ impl Shortfalls {
     }
 
     fn add_losses(&mut self, manifest: &Manifest) {
-        let cut_on_purpose = manifest.disk.as_ref().map_or(0, DiskPart::left_out);
-        match manifest.lost().map(|lost| lost.saturating_sub(cut_on_purpose)) {
+        match manifest.lost() {
             Some(0) => {}
             Some(lost) => self.add(Cause::Lost, Scope::AllFlows).packets = Some(lost),
             None => _ = self.add(Cause::LossesUnknown, Scope::AllFlows),

@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use trawl_api::{CaptureJob, ConditionType, conditions};
 use trawl_artifact::annex::MirrorLoss;
 use trawl_artifact::manifest::Manifest;
-use trawl_artifact::shortfall::{Class, Shape};
+use trawl_artifact::shortfall::{Class, Shape, Shortfalls};
 use trawl_view::View;
 
 use crate::html::{self, Level, badge, number};
@@ -18,7 +18,7 @@ pub fn total(manifest: Option<&Manifest>) -> Markup {
         .loss_balance
         .is_some_and(|balance| balance.lost_ring.and(balance.lost_nic).is_some());
     match lost {
-        _ if !uncounted(manifest).is_empty() => partly_counted(lost),
+        _ if has_uncounted(manifest) => partly_counted(lost),
         0 if !is_measured => badge(Level::Unknown, "0 where measured"),
         _ if !is_measured => badge(Level::Bad, html! { "at least " (number(lost)) }),
         _ => count(Some(lost)),
@@ -39,11 +39,11 @@ pub fn content(view: &View, manifest: Option<&Manifest>, job: Option<&CaptureJob
     let history = Vec::from_iter(
         ["overwritten or unreadable before the capture read them".into()]
             .into_iter()
-            .chain(uncounted(manifest)),
+            .chain(gaps(manifest).sentences()),
     );
-    let lost_history = match history.len() {
-        1 => count(Some(balance.lost_history)),
-        _ => partly_counted(balance.lost_history),
+    let lost_history = match manifest.lost_in_history() {
+        Some(lost) if has_uncounted(manifest) => partly_counted(lost),
+        lost => count(lost),
     };
     let rows = html! {
         (row("Switch", switch.lost, &switch.meaning))
@@ -62,13 +62,17 @@ pub fn content(view: &View, manifest: Option<&Manifest>, job: Option<&CaptureJob
     }
 }
 
-/// Describes the losses within the file that the counters of the stages do not explain.
-fn uncounted(manifest: &Manifest) -> Vec<String> {
-    let uncounted = manifest.shortfalls().of_flow().filter(|found| {
+/// What is missing within the file besides the counted losses of the stages.
+fn gaps(manifest: &Manifest) -> Shortfalls {
+    manifest.shortfalls().of_flow().filter(|found| {
         let is_loss = matches!(found.class(), Class::PacketsLost | Class::HistoryTooShort);
         is_loss && found.period.is_some() && found.shape() != Shape::Start
-    });
-    uncounted.sentences()
+    })
+}
+
+/// What the history cut on purpose is counted, and is no loss.
+fn has_uncounted(manifest: &Manifest) -> bool {
+    gaps(manifest).iter().any(|found| found.shape() != Shape::Counted)
 }
 
 /// The loss of a stage whose counter does not cover all that is missing.
@@ -131,7 +135,7 @@ fn switch_loss(view: &View, job: Option<&CaptureJob>) -> SwitchLoss {
 #[cfg(test)]
 mod tests {
     use jiff::Timestamp;
-    use trawl_artifact::manifest::{DiskPart, Gap};
+    use trawl_artifact::manifest::{CutOff, DiskPart, Gap};
     use trawl_fixtures::capture::{manifest, pcapng};
 
     use super::*;
@@ -154,5 +158,26 @@ mod tests {
             gaps,
         });
         assert_eq!(total(Some(&manifest)).0, badge(Level::Warn, "not counted").0);
+    }
+
+    #[test]
+    fn packets_cut_on_purpose_are_no_loss() {
+        for lost in [0, 2] {
+            let mut manifest = manifest("ns", "x", "uid", &pcapng(1));
+            let balance = manifest.loss_balance.as_mut().unwrap();
+            (balance.lost_history, balance.lost_nic) = (lost + 9, Some(0));
+            manifest.disk = Some(DiskPart {
+                until: manifest.covered_until(),
+                packets: 0,
+                lost,
+                cut_off: Some(CutOff {
+                    flow_bytes: 4096,
+                    packets: 4,
+                }),
+                encrypted: Some(5),
+                gaps: vec![],
+            });
+            assert_eq!(total(Some(&manifest)).0, count(Some(lost)).0);
+        }
     }
 }
