@@ -5,6 +5,7 @@ use trawl_api::names::OPERATOR_FIELD_MANAGER;
 use trawl_api::{CaptureJob, CaptureJobStatus, JobPhase, adopted_uid};
 use trawl_kube::apply::apply_status_at;
 use trawl_kube::status::is_unchanged;
+use trawl_text::{counted, counted_with_verb};
 
 use crate::context::Context;
 use crate::error::{Error, Step};
@@ -107,9 +108,48 @@ fn describe(job: &CaptureJob, status: &CaptureJobStatus) -> String {
         }
         (Some(JobPhase::Storing), ..) => format!("storing and verifying the packets of {source}"),
         (Some(JobPhase::Completed), ..) => {
-            format!("{packets} packets of {source} are stored and verified, {bytes} bytes")
+            let verb = if packets == 1 { "is" } else { "are" };
+            format!(
+                "{} of {source} {verb} stored and verified, {bytes} bytes",
+                counted(packets, "packet")
+            )
         }
-        (Some(JobPhase::Expired), ..) => format!("{packets} packets were deleted after their retention"),
+        (Some(JobPhase::Expired), ..) => format!(
+            "{} retention",
+            counted_with_verb(
+                packets,
+                "packet",
+                ["was deleted after its", "were deleted after their"]
+            )
+        ),
         (Some(JobPhase::Failed) | None, ..) => String::new(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn event_counts_packets_in_singular_and_plural() {
+        let job = serde_json::from_value(trawl_fixtures::cases::sample("capturejob-manual")).unwrap();
+        for (phase, packets, words) in [
+            (JobPhase::Completed, 1, "1 packet of node"),
+            (JobPhase::Completed, 2, "2 packets of node"),
+            (JobPhase::Expired, 1, "1 packet was deleted after its retention"),
+            (
+                JobPhase::Expired,
+                2,
+                "2 packets were deleted after their retention",
+            ),
+        ] {
+            let status = CaptureJobStatus {
+                phase: Some(phase),
+                packet_count: Some(packets),
+                ..CaptureJobStatus::default()
+            };
+            let message = describe(&job, &status);
+            assert!(message.starts_with(words), "{message}");
+        }
     }
 }

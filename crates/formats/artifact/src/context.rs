@@ -38,9 +38,9 @@ pub struct ExcludedFlows {
 impl ExcludedFlows {
     /// Has no control characters.
     pub fn sentence(&self) -> String {
-        let (filter, count) = (trawl_text::clean(&self.filter, 2048), self.packets);
-        let packets = if count == 1 { "packet" } else { "packets" };
-        format!("on request, the context leaves out the flows that match \"{filter}\": {count} {packets}")
+        let filter = trawl_text::clean(&self.filter, 2048);
+        let packets = trawl_text::counted(self.packets, "packet");
+        format!("on request, the context leaves out the flows that match \"{filter}\": {packets}")
     }
 }
 

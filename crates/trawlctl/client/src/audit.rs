@@ -11,7 +11,7 @@ use std::io::BufReader;
 use jiff::Timestamp;
 use serde_json::json;
 use trawl_audit::{BucketReport, Locks};
-use trawl_view::table::counted;
+use trawl_text::counted;
 
 use crate::cli::ClusterArgs;
 use crate::{Failure, output};

@@ -10,7 +10,8 @@ use trawl_coverage::{Kind, is_stale, of_tap, storage};
 
 use crate::Platform;
 use crate::resource::{Description, Printable};
-use trawl_view::table::{age, bytes, counted, or_dash};
+use trawl_text::counted;
+use trawl_view::table::{age, bytes, or_dash};
 
 impl Printable for NetworkTap {
     const SINGULAR: &'static str = "tap";

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use trawl_analyzer::replay::messages::{Messages, RejectedRule};
 use trawl_analyzer::replay::totals::AlertTotals;
-use trawl_view::table::counted;
+use trawl_text::counted;
 
 use super::alerts::MAX_ROWS;
 use super::networks::Networks;

@@ -10,8 +10,8 @@ use trawl_client::search::describe::visible;
 use trawl_client::search::files::{Content, Packets, Report, Span, extend};
 use trawl_decompress::Decompressor;
 use trawl_pcapng::{Packet, PacketReader, ReadError};
+use trawl_text::counted;
 use trawl_view::link::{self, LinkCounts};
-use trawl_view::table::counted;
 use trawl_view::{Caveats, LoadedManifest, SignatureCheck, View, header_comments};
 
 use super::inputs::{Capture, Inputs};

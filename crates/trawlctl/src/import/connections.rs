@@ -10,8 +10,8 @@ use trawl_events::details::{Connection, Details};
 use trawl_events::observation::{Endpoint, Flow, SchemaVersion, SourceKind};
 use trawl_events::values::Protocol;
 use trawl_events::{Normalizer, Observation, Origin};
+use trawl_text::counted;
 use trawl_transcript::{ConnectionState, ListedConnection, list_connections};
-use trawl_view::table::counted;
 
 use super::captures;
 use super::database::Database;

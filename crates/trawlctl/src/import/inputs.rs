@@ -10,7 +10,7 @@ use trawl_client::search::files::Content;
 use trawl_client::{Failure, text_file, view};
 use trawl_decompress::Decompressor;
 use trawl_pcapng::{PacketReader, ReadError};
-use trawl_view::table::counted;
+use trawl_text::counted;
 use walkdir::WalkDir;
 
 use super::handover;

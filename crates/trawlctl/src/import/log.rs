@@ -10,7 +10,7 @@ use trawl_client::search::describe::visible;
 use trawl_client::search::files::{FROM_LOG, TAP};
 use trawl_client::text_file::{self, Line};
 use trawl_events::{Format, Normalized, Normalizer, Observation, Origin, Rejection, Retained};
-use trawl_view::table::counted;
+use trawl_text::counted;
 
 use super::database::Database;
 use super::inputs::{Inputs, KINDS};

@@ -292,7 +292,7 @@ pub fn time(time: Timestamp) -> Markup {
 
 /// Such as `1 event` or `1,200 events`.
 pub fn counted(count: impl ToString, noun: &str) -> String {
-    trawl_view::table::counted(number(count), noun)
+    trawl_text::counted(number(count), noun)
 }
 
 /// A number with its thousands separated: `12,345`.

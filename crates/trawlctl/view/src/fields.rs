@@ -7,9 +7,9 @@ use trawl_artifact::join;
 use trawl_artifact::manifest::{LossBalance, Manifest};
 use trawl_artifact::shortfall::{Class, Scope, Shape, Shortfall};
 use trawl_artifact::verify::timestamp;
-use trawl_text::clean;
+use trawl_text::{clean, counted};
 
-use crate::table::{bytes, counted, duration_ns, or_dash};
+use crate::table::{bytes, duration_ns, or_dash};
 use crate::tally::PacketComment;
 use crate::{View, link};
 

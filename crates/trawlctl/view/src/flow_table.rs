@@ -1,7 +1,9 @@
 //! Flows as the cells of a table.
 
+use trawl_text::counted;
+
 use crate::flows::Flow;
-use crate::table::{bytes, counted, or_dash};
+use crate::table::{bytes, or_dash};
 use crate::{FlowId, View, flow};
 
 /// Flows, and what the table leaves out.

@@ -83,19 +83,9 @@ pub fn si(value: f64, what: &str) -> String {
     format!("{value:.1} G{what}")
 }
 
-/// `1 rule`, `2 rules`.
-pub fn counted(count: impl ToString, noun: &str) -> String {
-    let count = count.to_string();
-    format!("{count} {noun}{}", if count == "1" { "" } else { "s" })
-}
-
 /// `1 packet has`, `2 packets have`.
 pub fn packets_have(count: u64) -> String {
-    format!(
-        "{} {}",
-        counted(count, "packet"),
-        if count == 1 { "has" } else { "have" }
-    )
+    trawl_text::counted_with_verb(count, "packet", ["has", "have"])
 }
 
 /// The value, or `-` where nothing was reported: an absent number is not a zero.

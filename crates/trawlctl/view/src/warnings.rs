@@ -1,8 +1,9 @@
 //! What the reader of a file should know, although the file is not damaged.
 
 use trawl_filter::decode::Problem;
+use trawl_text::counted;
 
-use crate::table::{counted, packets_have};
+use crate::table::packets_have;
 use crate::{Caveats, View};
 
 impl View {

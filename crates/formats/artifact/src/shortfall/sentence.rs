@@ -1,6 +1,7 @@
 //! The words for each cause. No match here has a wildcard, so a new cause does not compile until it has a sentence.
 
 use jiff::{SignedDuration, Timestamp};
+use trawl_text::{counted, counted_with_verb};
 
 use super::{Cause, Shortfall};
 use crate::omission::OmissionCause;
@@ -12,12 +13,8 @@ const EVICTED: &str = "the full archive has evicted the stored contexts";
 pub(super) fn describe(group: &[&Shortfall]) -> String {
     let Shortfall { cause, detail, .. } = group[0];
     let totals = Totals::of(group);
-    let Totals {
-        length,
-        from,
-        packets,
-        ..
-    } = &totals;
+    let Totals { length, from, .. } = &totals;
+    let packets = counted(totals.packets, "packet");
     let end = format!("so the file does not cover the last {length} of its window");
     match *cause {
         Cause::Omitted(cause) => totals.omitted(cause, detail),
@@ -46,16 +43,21 @@ pub(super) fn describe(group: &[&Shortfall]) -> String {
         }
         Cause::Failed => format!("the capture is partial: it failed at {from} UTC"),
         Cause::Salvaged => "the file was salvaged from an interrupted capture".into(),
-        Cause::Lost => format!("{packets} packets of the interface were lost"),
+        Cause::Lost => counted_with_verb(
+            totals.packets,
+            "packet",
+            ["of the interface was lost", "of the interface were lost"],
+        ),
         Cause::LossesUnknown => "the losses are not known".into(),
         Cause::DiskGap => format!("the history on disk has a gap of {}", totals.time()),
         Cause::CutOff => {
-            format!(
-                "the cut-off of the history on disk left out {packets} packets of flows beyond {detail} bytes"
-            )
+            format!("the cut-off of the history on disk left out {packets} of flows beyond {detail} bytes")
         }
-        Cause::EncryptedBulk => format!("the history on disk left out {packets} packets of encrypted bulk"),
-        Cause::BytesCut => format!("at least {detail} bytes were cut"),
+        Cause::EncryptedBulk => format!("the history on disk left out {packets} of encrypted bulk"),
+        Cause::BytesCut => format!(
+            "at least {} cut",
+            counted_with_verb(detail, "byte", ["was", "were"])
+        ),
         Cause::FlowNotEnded => format!("the flow had not ended at {detail} UTC, where the file ends"),
         Cause::FlowNotFollowed => {
             format!("the flow was not followed after {detail} UTC, and the file does not show its end")
@@ -70,7 +72,10 @@ pub(super) fn describe(group: &[&Shortfall]) -> String {
         }
         // Notifications send these sentences out of the installation, so the sentence does not quote the filter.
         Cause::NeverRecorded => "the tap never records packets that match its neverRecord filter".into(),
-        Cause::Snaplen => format!("{packets} packets are cut short by a snaplen"),
+        Cause::Snaplen => format!(
+            "{} cut short by a snaplen",
+            counted_with_verb(totals.packets, "packet", ["is", "are"])
+        ),
     }
 }
 
@@ -111,11 +116,12 @@ impl Totals {
         use OmissionCause as O;
         let time = self.time();
         let left_out = |flows: &str| {
-            let count = match self.packets {
-                0 => String::new(),
-                packets => format!("at least {packets} "),
+            let packets = match self.packets {
+                0 => "older packets".into(),
+                count => format!("at least {}", counted(count, "older packet")),
             };
-            format!("{count}older packets of {flows} were left out to fit maxSize or the reservation")
+            let verb = if self.packets == 1 { "was" } else { "were" };
+            format!("{packets} of {flows} {verb} left out to fit maxSize or the reservation")
         };
         match cause {
             O::LinkDown | O::InterfaceDown => format!("the link of {interface} was down for up to {time}"),

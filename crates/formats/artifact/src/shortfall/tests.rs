@@ -1,7 +1,7 @@
 use jiff::SignedDuration;
 
 use super::*;
-use crate::manifest::{LossBalance, Manifest};
+use crate::manifest::{CutOff, DiskPart, LossBalance, Manifest};
 use crate::omission::{Omission, OmissionCause};
 use crate::outcome::StopReason;
 
@@ -135,4 +135,32 @@ fn no_sentence_quotes_the_filter_of_never_record() {
         manifest.shortfalls().sentences(),
         ["the tap never records packets that match its neverRecord filter"]
     );
+}
+
+#[test]
+fn one_packet_is_singular() {
+    let mut manifest = with_gaps(&[(OmissionCause::NoRoomForOtherFlows, at(100)..at(110))]);
+    (manifest.omissions[0].packets, manifest.truncated_packets) = (Some(1), 1);
+    manifest.loss_balance.as_mut().unwrap().lost_history = 3;
+    manifest.disk = Some(DiskPart {
+        until: at(120),
+        packets: 0,
+        lost: 1,
+        cut_off: Some(CutOff {
+            flow_bytes: 4096,
+            packets: 1,
+        }),
+        encrypted: Some(1),
+        gaps: vec![],
+    });
+    let text = manifest.shortfalls().sentences().join("; ");
+    for words in [
+        "1 packet of the interface was lost",
+        "1 packet of flows beyond",
+        "1 packet of encrypted bulk",
+        "1 packet is cut short",
+        "1 older packet of other flows was left out",
+    ] {
+        assert!(text.contains(words), "{words}: {text}");
+    }
 }

@@ -6,8 +6,7 @@ use std::io::{BufRead, BufReader};
 use futures::TryStreamExt as _;
 use jiff::{SignedDuration, Timestamp};
 use trawl_audit::{Bucket, Record, time_of};
-use trawl_text::clean;
-use trawl_view::table::counted;
+use trawl_text::{clean, counted};
 
 use super::args::ListArgs;
 use super::filter::{Filter, shown_action};

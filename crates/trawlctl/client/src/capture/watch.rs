@@ -9,7 +9,8 @@ use trawl_api::{CaptureJob, CaptureJobStatus, ConditionType, JobPhase, condition
 use crate::cli::ClusterArgs;
 use crate::connect::{Connected, causes, connect};
 use crate::{Failure, output, resource};
-use trawl_view::table::{bytes, counted};
+use trawl_text::counted;
+use trawl_view::table::bytes;
 
 /// The warning for a capture that [`is_empty`].
 pub const NO_PACKETS: &str = "NoPackets";

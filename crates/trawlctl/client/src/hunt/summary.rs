@@ -6,7 +6,8 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 use trawl_api::NetworkTap;
 use trawl_search::hunt::{Covered, Hit, Indicator, IndicatorAnswer, Kind, RuleAnswer, Scope, SensorHunt};
-use trawl_view::table::{bytes, counted};
+use trawl_text::counted;
+use trawl_view::table::bytes;
 
 use super::list::List;
 use crate::Failure;

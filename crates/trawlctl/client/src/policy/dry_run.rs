@@ -18,7 +18,7 @@ use trawl_events::{
     AddresslessAlert, Format, Normalized, Normalizer, Observation, Origin, Rejection, without_prefix,
 };
 use trawl_policy::{Engine, Outcome, Policy, ResolvedTap, archive, file};
-use trawl_view::table::counted;
+use trawl_text::counted;
 
 use crate::cli::DryRunArgs;
 use crate::text_file::{self, Line};

@@ -12,8 +12,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 use trawl_events::Observation;
 use trawl_search::join;
-use trawl_text::shift;
-use trawl_view::table::counted;
+use trawl_text::{counted, shift};
 
 use super::Client;
 use super::describe::visible;

@@ -11,8 +11,8 @@ use trawl_client::search::describe::{summary, visible};
 use trawl_client::search::json_line;
 use trawl_events::Observation;
 use trawl_search::filter::Id;
+use trawl_text::counted;
 use trawl_view::Caveats;
-use trawl_view::table::counted;
 
 use super::contents::Contents;
 use super::request::Request;

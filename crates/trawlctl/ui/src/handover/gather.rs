@@ -18,7 +18,7 @@ use trawl_client::search::{self, unknown_id};
 use trawl_events::Observation;
 use trawl_search::answer::Context;
 use trawl_search::filter::Id;
-use trawl_view::table::counted;
+use trawl_text::counted;
 
 use super::contents::Contents;
 use super::documents::{Capture, Incident, Record};

@@ -5,7 +5,7 @@ use trawl_events::details::ObservationType;
 use trawl_search::Filter;
 use trawl_search::answer::Records;
 
-use trawl_view::table::counted;
+use trawl_text::counted;
 
 use super::{nothing_stored, observation, rules};
 use crate::html::{Level, notice, number, section};
