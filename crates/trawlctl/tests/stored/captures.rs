@@ -94,13 +94,19 @@ fn flow_from_the_archive_verifies_and_keeps_its_manifest() {
 
 #[test]
 fn contexts_omissions_and_excluded_traffic_verify_and_keep_their_manifests() {
-    let own = EXPORTS.map(|file| (file, format!("{file}.manifest.json")));
-    let variants = ["idle", "unclosed"].map(|name| (EXPORTS[0], format!("manifest-{name}.json")));
+    let own = EXPORTS.map(|file| (file, format!("0.4.0/{file}.manifest.json")));
+    let variants = [
+        ("0.4.0", "idle"),
+        ("0.4.0", "unclosed"),
+        ("0.5.0", "past"),
+        ("0.5.0", "context"),
+    ]
+    .map(|(version, name)| (EXPORTS[0], format!("{version}/manifest-{name}.json")));
     for (file, name) in own.into_iter().chain(variants) {
-        let command = format!("capture verify {file} --manifest {name} --manifest-key {PUBLIC_KEY}");
-        let report = &trawlctl(&stored::path("0.4.0"), &command)[0];
+        let command = format!("capture verify 0.4.0/{file} --manifest {name} --manifest-key {PUBLIC_KEY}");
+        let report = &trawlctl(&stored::path(""), &command)[0];
         assert_whole(report, &json!({"verified": true, "signatureChecked": true}));
-        let text = stored::text(&format!("0.4.0/{name}"));
+        let text = stored::text(&name);
         let manifest = Manifest::from_json(text.as_bytes()).unwrap();
         assert_whole(&json!(manifest), &stored::documents(&text)[0]);
     }

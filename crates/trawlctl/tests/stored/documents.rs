@@ -5,7 +5,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use trawl_api::names::FLOW_ANNOTATION;
-use trawl_api::{CaptureJob, CapturePolicy, Kind, NetworkTap, PortMirror};
+use trawl_api::{CaptureJob, CapturePolicy, Kind, NetworkTap, PortMirror, Reason};
 use trawl_config::installation::Installation;
 use trawl_events::Observation;
 use trawl_events::event::Event;
@@ -15,7 +15,13 @@ use trawl_spool::Spool;
 use crate::{VERSIONS, trawlctl};
 
 /// The versions that have left observations and a spool, and the number of their observations.
-const SENSORS: [(&str, usize); 4] = [("b9d0b08", 12), ("801334b0", 15), ("d7bf8c57", 4), ("0.4.0", 6)];
+const SENSORS: [(&str, usize); 5] = [
+    ("b9d0b08", 12),
+    ("801334b0", 15),
+    ("d7bf8c57", 4),
+    ("0.4.0", 6),
+    ("0.5.0", 8),
+];
 
 fn read_whole<T: Serialize + DeserializeOwned>(document: &Value) -> T {
     let read = T::deserialize(document).unwrap_or_else(|error| panic!("{error}: {document}"));
@@ -51,7 +57,7 @@ fn assert_spec_is_valid(object: &Value) {
 }
 
 fn check_objects<T: Serialize + DeserializeOwned + CustomResourceExt>(kind: Kind, count: usize) {
-    let texts = ["105d3af", "801334b0", "d7bf8c57", "0.4.0", "d096a22f"]
+    let texts = ["105d3af", "801334b0", "d7bf8c57", "0.4.0", "d096a22f", "0.5.0"]
         .map(|version| stored::text(&format!("{version}/objects.jsonl")));
     let mut objects = stored::documents(&texts.concat());
     objects.retain(|object| object["kind"] == kind.as_str());
@@ -70,6 +76,10 @@ fn check_objects<T: Serialize + DeserializeOwned + CustomResourceExt>(kind: Kind
     for object in objects {
         read_whole::<T>(&object);
         assert_spec_is_valid(&object);
+        for condition in object["status"]["conditions"].as_array().into_iter().flatten() {
+            let reason = condition["reason"].as_str().and_then(Reason::from_wire);
+            assert!(reason.is_some(), "{condition}");
+        }
         for part in ["spec", "status"] {
             assert_in_schema(
                 &object[part],
@@ -82,9 +92,9 @@ fn check_objects<T: Serialize + DeserializeOwned + CustomResourceExt>(kind: Kind
 
 #[test]
 fn api_objects_keep_every_field_of_spec_and_status() {
-    check_objects::<NetworkTap>(Kind::NetworkTap, 15);
-    check_objects::<CapturePolicy>(Kind::CapturePolicy, 7);
-    check_objects::<CaptureJob>(Kind::CaptureJob, 14);
+    check_objects::<NetworkTap>(Kind::NetworkTap, 17);
+    check_objects::<CapturePolicy>(Kind::CapturePolicy, 9);
+    check_objects::<CaptureJob>(Kind::CaptureJob, 29);
     check_objects::<PortMirror>(Kind::PortMirror, 4);
 }
 
@@ -101,7 +111,7 @@ fn annotations_keep_their_meaning() {
 
 #[test]
 fn configuration_files_keep_every_value() {
-    for version in VERSIONS.into_iter().chain(["0.4.0"]) {
+    for version in VERSIONS.into_iter().chain(["0.4.0", "0.5.0"]) {
         for store in ["s3", "directory"] {
             let name = format!("{version}/trawl-{store}.yaml");
             let installation = Installation::load(&stored::path(&name)).unwrap();

@@ -159,6 +159,24 @@ fn exclusions_flow_history_and_labels_keep_their_values() {
     stored::assert_whole(&json!(file.notifications), &written["notifications"]);
 }
 
+#[test]
+fn hunts_and_stores_that_are_turned_off_keep_their_values() {
+    let name = "0.5.0/trawl-embedded.json";
+    let file = parse(name, Mode::Embedded);
+    let (tap, policy) = (file.tap.unwrap(), file.policy.unwrap());
+    let read = json!({
+        "tap": {
+            "interface": tap.interface, "huntNewRules": tap.hunt_new_rules, "neverRecord": tap.never_record,
+            "acceptedProblems": tap.accepted_problems,
+        },
+        "policy": {"archiveFlows": policy.archive_flows, "flowHistoryOnDisk": policy.flow_history_on_disk},
+        "name": file.name,
+    });
+    let mut written = stored::document(name);
+    written["management"].take();
+    stored::assert_whole(&read, &written);
+}
+
 /// An update does not partition the disk again, so it must find the partitions by the same labels and types, and fit.
 #[test]
 fn image_keeps_the_labels_types_and_sizes_of_its_partitions() {

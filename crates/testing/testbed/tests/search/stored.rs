@@ -36,7 +36,8 @@ async fn fill(process: &VictoriaLogs, version: &str) {
     let http = http.build().unwrap();
     for mut row in stored::documents(&stored::text(&format!("{version}/search-rows.jsonl"))) {
         let fields = row.as_object_mut().unwrap();
-        let [stream, _] = ["_stream", "_stream_id"].map(|name| fields.remove(name).unwrap());
+        fields.remove("_stream_id");
+        let stream = fields.remove("_stream").unwrap();
         let pairs = stream.as_str().unwrap().trim_start_matches('{').split(',');
         let names = Vec::from_iter(pairs.map(|pair| pair.split_once('=').unwrap().0)).join(",");
         let url = format!("{}/insert/jsonline?_stream_fields={names}", process.url());
@@ -103,11 +104,22 @@ async fn rows_answer_every_kind_of_search() {
 }
 
 #[tokio::test]
-async fn rows_are_found_by_their_ja4() {
+async fn rows_are_found_by_the_fields_of_their_release() {
     let (_directory, process, engine) = start();
     fill(&process, "0.4.0").await;
     let query = filter("ja4=t13d1516h2_8daaf6152771_02713d6af862");
     assert_eq!(found(&engine, &query).await.len(), 2);
+
+    fill(&process, "0.5.0").await;
+    for query in [
+        "type=dns&address=10.77.0.20",
+        "name=cdn.example",
+        "address=192.0.2.11",
+        "name=desk-11",
+        "rule=2200121",
+    ] {
+        assert_eq!(found(&engine, &filter(query)).await.len(), 1, "{query}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

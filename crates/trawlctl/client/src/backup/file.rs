@@ -169,17 +169,23 @@ mod tests {
     use trawl_fixtures::stored;
 
     use super::*;
+    use crate::backup::select::{archive_key, archive_key_secret};
 
     const BACKUP: &str = "cluster-backup-v1/backup.json";
     const LIST: &str = "cluster-backup-v1/kubectl.yaml";
+    const WITH_KEY: &str = "0.5.0/cluster-backup.json";
 
     #[test]
     fn stored_backups_open_whole() {
-        let [backup, list] = [BACKUP, LIST].map(|name| Backup::read(&stored::path(name)).unwrap());
-        stored::assert_whole(
-            &json!(backup),
-            &serde_json::from_str(&stored::text(BACKUP)).unwrap(),
-        );
+        let [backup, list, with_key] =
+            [BACKUP, LIST, WITH_KEY].map(|name| Backup::read(&stored::path(name)).unwrap());
+        stored::assert_whole(&json!(backup), &stored::document(BACKUP));
+        stored::assert_whole(&json!(with_key), &stored::document(WITH_KEY));
+        let secret = with_key
+            .items
+            .iter()
+            .find(|item| item.id() == archive_key_secret());
+        assert!(secret.and_then(archive_key).is_some());
         assert_eq!(list.namespace, backup.namespace);
         assert_eq!(
             list.items.iter().find_map(Object::hold).unwrap().reason,

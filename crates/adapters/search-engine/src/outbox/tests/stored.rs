@@ -2,6 +2,8 @@
 
 use trawl_fixtures::stored::{self, assert_whole};
 use trawl_search::answer::Decision;
+use trawl_search::filter::Name;
+use trawl_search::plan::mention_word;
 use trawl_search::row::Fields;
 
 use super::*;
@@ -14,7 +16,7 @@ fn documents(version: &str, name: &str) -> Vec<Value> {
 
 #[tokio::test]
 async fn outbox_delivers_its_batches_and_its_journal_before_new_rows() {
-    for version in VERSIONS {
+    for (version, lost) in [("801334b0", 7), ("0.5.0", 0)] {
         let directory = tempfile::tempdir().unwrap();
         stored::copy(&format!("{version}/outbox"), directory.path());
         let observations = documents(version, "observations.jsonl");
@@ -24,7 +26,7 @@ async fn outbox_delivers_its_batches_and_its_journal_before_new_rows() {
 
         let mut rows = drain(&outbox).await;
         assert_eq!(ids(&rows), [ids(&observations), vec![1]].concat());
-        assert_eq!((gaps(&rows), outbox.state().lost), (7, 0));
+        assert_eq!((gaps(&rows), outbox.state().lost), (lost, 0));
         rows.retain(|row| row["observation_type"] != row::GAP);
         for (row, observation) in rows.iter().zip(&observations) {
             let details: Value = serde_json::from_str(row["_msg"].as_str().unwrap()).unwrap();
@@ -83,6 +85,35 @@ fn rows_of_the_engine_keep_fingerprints_cut_files_and_contexts() {
         Vec::from_iter(outcomes),
         [("Whole", true), ("NeverRecorded", false)]
     );
+}
+
+#[test]
+fn rows_of_the_engine_keep_mentions_and_alerts_without_addresses() {
+    let rows = documents("0.5.0", "search-rows.jsonl");
+    let observations = documents("0.5.0", "observations.jsonl");
+    assert_eq!(rows.len(), observations.len());
+    let rows = Vec::from_iter(observations.iter().map(|observation| {
+        let found = rows.iter().find(|row| row["id"] == observation["id"]);
+        let row: Fields = serde_json::from_value(found.unwrap().clone()).unwrap();
+        assert_whole(&json!(row::read_observation(&row).unwrap()), observation);
+        row
+    }));
+    let (addressless, dns, dhcp) = (&rows[4], &rows[5], &rows[6]);
+    let observation = row::read_observation(addressless).unwrap();
+    let alert = observation.alert().unwrap();
+    assert_eq!(alert.rule_id.to_string(), addressless["rule_id"]);
+    assert_eq!(alert.found_later, Some(true));
+
+    // A search asks for these words, and does not read the details of a row with `has_mentions`.
+    for (row, word) in [
+        (dns, mention_word([10, 77, 0, 20].into())),
+        (dns, Name::canonical("cdn.example")),
+        (dhcp, mention_word([192, 0, 2, 11].into())),
+        (dhcp, Name::canonical("desk-11")),
+    ] {
+        assert_eq!(row["has_mentions"], "1");
+        assert!(row["mentions"].split(' ').any(|found| found == word), "{word}");
+    }
 }
 
 /// Flattens a value as the engine does.

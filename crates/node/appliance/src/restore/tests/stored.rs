@@ -7,7 +7,7 @@ use trawl_fixtures::stored;
 use super::*;
 
 /// Each backup, and the number of its files.
-const BACKUPS: [(&str, usize); 1] = [("801334b0/backup.tar", 12)];
+const BACKUPS: [(&str, usize); 2] = [("801334b0/backup.tar", 12), ("0.5.0/backup.tar", 13)];
 
 /// Only root can give files away, so for another user the backup names that user as their owner.
 fn for_owner_of(directory: &Path, backup: &[u8]) -> Vec<u8> {
@@ -31,7 +31,9 @@ fn every_file_returns_with_its_content_mode_owner_and_time() {
         let sensor = sensor("new");
         let root = sensor.path();
         let backup = for_owner_of(root, &fs::read(stored::path(fixture)).unwrap());
-        assert_eq!(stage(root, &backup[..], true).unwrap(), files);
+        let stage_key = |key: &[u8], credential: &Path| crate::files::write(credential, 0o600, key);
+        let staged = crate::restore::stage(root, &backup[..], true, stage_key);
+        assert_eq!(staged.unwrap(), files);
         assert!(boot(root));
 
         let mut names = Vec::new();
@@ -43,6 +45,11 @@ fn every_file_returns_with_its_content_mode_owner_and_time() {
             }
             let (path, mut bytes) = (root.join(&name), Vec::new());
             entry.read_to_end(&mut bytes).unwrap();
+            if name == Path::new("trawl-key/archive.key") {
+                assert_eq!(fs::read(root.join(archive_key::CREDENTIAL)).unwrap(), bytes);
+                names.push(PathBuf::from(archive_key::CREDENTIAL));
+                continue;
+            }
             assert_eq!(fs::read(&path).unwrap(), bytes, "{name:?}");
             let found = path.metadata().unwrap();
             assert_eq!(found.mode() & 0o777, header.mode().unwrap() & 0o777, "{name:?}");
