@@ -39,7 +39,7 @@ pub(crate) fn build(
     let started = &run.started;
     let time = |ns: u64| timestamp(ns).unwrap_or(end.ended_at);
     let started_at = time(started.started_at_ns);
-    let has_past = spec.trigger_ns.is_some() || spec.pre_trigger_ms > 0;
+    let has_past = spec.trigger_ns.or(spec.start_ns).is_some() || spec.pre_trigger_ms > 0;
     let start_without_past =
         (!has_past && run.notes.archive.is_none()).then(|| time(started.requested_from_ns));
     let outcome = match end.stop_reason {
@@ -254,26 +254,54 @@ fn balance(b: &LossBalance) -> manifest::LossBalance {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, from_value, json};
+
     use super::*;
+
+    /// The cause that the manifest gives to an omission at the start of its window. The job has these further fields.
+    fn stated_cause(mut job: Value, cause: OmissionCause, length_ms: u64) -> OmissionCause {
+        let identity = json!({"namespace": "n", "name": "x", "uid": "u"});
+        let required = json!({
+            "job": identity, "tap": identity, "node": "node-1", "durationMs": 5000, "maxSizeBytes": 1 << 20, "snaplen": 0,
+        });
+        for (name, value) in required.as_object().unwrap() {
+            job[name] = value.clone();
+        }
+        let run = json!({
+            "started": {"interface": "eth0", "startedAtNs": 0, "requestedFromNs": 0, "coveredFromNs": 0},
+            "capturedVersion": "", "leadMs": 0,
+            "notes": {"omissions": [{"cause": cause, "fromNs": 0, "untilNs": length_ms * 1_000_000}]},
+        });
+        let end = CaptureEnd {
+            stop_reason: StopReason::Duration,
+            ended_at: Timestamp::UNIX_EPOCH,
+            summary: None,
+            salvaged: false,
+        };
+        let file = FileSummary::default();
+        let measured = Measured {
+            sha256: String::new(),
+            size_bytes: 0,
+            contents: Ok(file.clone()),
+            salvageable: file.clone(),
+        };
+        let (spec, run) = (from_value(job).unwrap(), from_value(run).unwrap());
+        build(&spec, &run, &end, &measured, &file).omissions[0].cause
+    }
 
     #[test]
     fn only_a_brief_cut_at_the_start_of_a_capture_without_a_past_is_excused() {
         use OmissionCause::{BulkCut, CutUntilStart, Shunted};
-        let at = |ms| Timestamp::from_millisecond(ms).unwrap();
-        for (cause, until_ms, start_without_past, expected) in [
-            (BulkCut, 3, Some(at(0)), CutUntilStart),
-            (BulkCut, 1001, Some(at(0)), BulkCut),
-            (BulkCut, 3, None, BulkCut),
-            (Shunted, 3, Some(at(0)), Shunted),
+        for (job, cause, length_ms, expected) in [
+            (json!({}), BulkCut, 3, CutUntilStart),
+            (json!({"askedNs": 0}), BulkCut, 1000, CutUntilStart),
+            (json!({"askedNs": 0}), BulkCut, 1001, BulkCut),
+            (json!({"askedNs": 0}), Shunted, 3, Shunted),
+            (json!({"preTriggerMs": 500}), BulkCut, 3, BulkCut),
+            (json!({"triggerNs": 0}), BulkCut, 3, BulkCut),
+            (json!({"startNs": 0}), BulkCut, 3, BulkCut),
         ] {
-            let omission = Omission {
-                cause,
-                from: at(0),
-                until: at(until_ms),
-                interface: None,
-                packets: None,
-            };
-            assert_eq!(mark_cut_until_start(omission, start_without_past).cause, expected);
+            assert_eq!(stated_cause(job.clone(), cause, length_ms), expected, "{job}");
         }
     }
 }
