@@ -1488,6 +1488,11 @@ spec:
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                       type: string
+                    packetsCutInKernel:
+                      description: "Packets of bulk that nothing wants, which the kernel has cut since trawl-captured attached the interface. They count as observed, and not as lost. Absent: there were none."
+                      format: int64
+                      minimum: 0
+                      type: integer
                     packetsObserved:
                       description: Packets that arrived on the interface since the tap was attached to it.
                       format: int64

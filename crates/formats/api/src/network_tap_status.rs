@@ -81,6 +81,10 @@ pub struct TargetStatus {
     /// Packets that the kernel or the NIC lost before Trawl received them. 0: none. Absent: not measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kernel_drops: Option<i64>,
+    /// Packets of bulk that nothing wants, which the kernel has cut since trawl-captured attached the interface. They count
+    /// as observed, and not as lost. Absent: there were none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub packets_cut_in_kernel: Option<i64>,
     /// Bytes of the packets observed. Absent: not measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes_observed: Option<i64>,

@@ -12,6 +12,7 @@ use trawl_control::{ArchiveStatus, AttachmentStatus, Client, DEFAULT_SOCKET, Exc
 use trawl_coverage::storage::excluded_share;
 use trawl_disk::{CaptureRoom, StoredCaptures, describe_expected_reach};
 use trawl_local::SERVICE_OUTPUTS;
+use trawl_text::counted;
 
 use crate::captured::find_attachment;
 use crate::directory::ArchiveSource;
@@ -41,6 +42,9 @@ pub struct Stores {
     /// What `--never-record` keeps out of all of them.
     #[serde(skip_serializing_if = "Option::is_none")]
     exclusion: Option<ExclusionStatus>,
+    /// The packets that the kernel keeps out of all of them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    packets_cut_in_kernel: Option<u64>,
 }
 
 impl Stores {
@@ -67,6 +71,12 @@ impl Stores {
             let share = excluded_share(own.tested_packets, own.excluded_packets, own.undecoded_packets);
             format!("not recorded: {share}")
         });
+        let cut = self.packets_cut_in_kernel.map(|packets| {
+            format!(
+                "cut: {} of bulk that nothing wants, in the kernel",
+                counted(packets, "packet")
+            )
+        });
         let reaches = all.into_iter().filter_map(|(name, reach)| {
             let reach = reach.as_ref()?;
             let lost = reach
@@ -79,7 +89,7 @@ impl Stores {
                 lost.unwrap_or_default()
             ))
         });
-        reaches.chain(excluded)
+        reaches.chain(excluded).chain(cut)
     }
 }
 
@@ -133,6 +143,7 @@ fn of_daemon(own: AttachmentStatus, earlier: Vec<ArchiveStatus>) -> Stores {
         }),
         captures: None,
         exclusion: own.exclusion,
+        packets_cut_in_kernel: own.counters.cut_in_kernel,
     }
 }
 
@@ -195,5 +206,20 @@ mod tests {
             ["captures: back to 1970-01-02T00:00:00Z, and holds 6 days at the present rate"]
         );
         assert_eq!(of_captures(&[], room, now), None);
+    }
+
+    #[test]
+    fn status_shows_the_cut_in_the_kernel() {
+        let status = serde_json::json!({
+            "tap": {"namespace": "n", "name": "t", "uid": "t"}, "ifindex": 1, "mode": "copy", "modeProved": true,
+            "source": {"type": "MirrorInterface", "value": {"interface": "a", "promiscuous": true}}, "modeRefusals": [],
+            "linkUp": true, "attachedAtNs": 1, "activeCaptures": 0, "counters": {"packets": 9, "bytes": 900, "cutInKernel": 7},
+        });
+        let stores = of_daemon(serde_json::from_value(status).unwrap(), Vec::new());
+        assert_eq!(
+            Vec::from_iter(stores.lines()),
+            ["cut: 7 packets of bulk that nothing wants, in the kernel"]
+        );
+        assert_eq!(serde_json::json!(stores)["packetsCutInKernel"], 7);
     }
 }

@@ -33,6 +33,7 @@ pub fn report(
             .map(Time),
         packets_observed: counters.map_or(0, |counters| counter(counters.packets)),
         kernel_drops: counters.and_then(drops).map(counter),
+        packets_cut_in_kernel: counters.and_then(|counters| counters.cut_in_kernel).map(counter),
         bytes_observed: counters.map(|counters| counter(counters.bytes)),
         exclusion: attachment
             .and_then(|own| own.exclusion.as_ref())
@@ -134,5 +135,20 @@ mod tests {
             };
             assert_eq!(disk_history(&status).cut_off_bytes, reported);
         }
+    }
+
+    #[test]
+    fn reports_the_cut_in_the_kernel() {
+        let status = serde_json::json!({
+            "tap": {"namespace": "n", "name": "t", "uid": "t"}, "ifindex": 1, "mode": "copy", "modeProved": true,
+            "source": {"type": "MirrorInterface", "value": {"interface": "a", "promiscuous": true}}, "modeRefusals": [],
+            "linkUp": true, "attachedAtNs": 1, "activeCaptures": 0, "counters": {"packets": 9, "bytes": 900, "cutInKernel": 7},
+        });
+        let own: AttachmentStatus = serde_json::from_value(status).unwrap();
+        let target = report("node", "a", Some(&own), Timestamp::UNIX_EPOCH);
+        assert_eq!(
+            (target.packets_observed, target.packets_cut_in_kernel),
+            (9, Some(7))
+        );
     }
 }

@@ -155,6 +155,7 @@ fn report(description: &mut Description, target: &TargetStatus, platform: Platfo
         .time("Last packet", &target.last_packet_time)
         .field("Packets", target.packets_observed)
         .field("Kernel drops", not_measured(target.kernel_drops))
+        .optional("Cut", target.packets_cut_in_kernel.map(cut_in_kernel))
         .field("Bytes", not_measured(target.bytes_observed))
         .optional("Not recorded", target.exclusion.as_ref().map(excluded_share))
         .field("Duplication", target.duplication)
@@ -207,6 +208,13 @@ fn never_record(text: &str) -> String {
     let line = trawl_filter::Exclusion::on_one_line(text);
     let ambiguity = trawl_filter::Ambiguity::of(text).map(|ambiguity| format!(" ({ambiguity})"));
     format!("{}{}", line.trim(), ambiguity.unwrap_or_default())
+}
+
+fn cut_in_kernel(packets: i64) -> String {
+    format!(
+        "{} of bulk that nothing wants, in the kernel",
+        counted(packets, "packet")
+    )
 }
 
 fn excluded_share(exclusion: &trawl_api::TargetExclusion) -> String {
@@ -428,6 +436,18 @@ mod tests {
         assert!(text.contains("20s, open flows 40s"), "{text}");
         assert!(text.contains("0 packets lost, 7 cut as encrypted"), "{text}");
         assert!(!describe(json!({})).contains("open flows"));
+    }
+
+    #[test]
+    fn describes_the_cut_in_the_kernel_only_if_reported() {
+        use trawl_testbed::reports::{self, ago};
+        let describe = |report| reports::tap(report).describe(Platform::Cluster, ago(0)).text();
+        let text = describe(json!({"packetsCutInKernel": 7}));
+        assert!(
+            text.contains(" 7 packets of bulk that nothing wants, in the kernel"),
+            "{text}"
+        );
+        assert!(!describe(json!({})).contains("in the kernel"));
     }
 
     #[test]

@@ -202,6 +202,7 @@ impl Fixture {
             last_packet_time: None,
             packets_observed: 0,
             kernel_drops: None,
+            packets_cut_in_kernel: None,
             bytes_observed: None,
             exclusion: None,
             duplication: Duplication::Unknown,

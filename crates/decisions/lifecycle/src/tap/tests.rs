@@ -65,6 +65,7 @@ fn target(node: &str, age: i64, healthy: bool) -> TargetStatus {
         last_packet_time: Some(Time(at(-age))),
         packets_observed: 3,
         kernel_drops: None,
+        packets_cut_in_kernel: None,
         bytes_observed: None,
         exclusion: None,
         duplication: Duplication::Unknown,

@@ -233,6 +233,7 @@ fn status(status: &mut SchemaNode<'_>) {
     for counter in [
         "packetsObserved",
         "kernelDrops",
+        "packetsCutInKernel",
         "bytesObserved",
         "exclusion.testedPackets",
         "exclusion.excludedPackets",
