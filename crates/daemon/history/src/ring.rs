@@ -1,7 +1,7 @@
 //! The ring of one tap: its segments in memory, as writer and readers share them.
 
 use std::collections::VecDeque;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 use std::{fs, io};
@@ -271,6 +271,11 @@ impl DiskRing {
             .until_ns()
             .is_some_and(|until| now_ns.abs_diff(until) < 3 * SECOND_NS);
         is_fresh && state.write_problem.is_none()
+    }
+
+    #[must_use]
+    pub fn directory(&self) -> &Path {
+        &self.directory
     }
 
     #[must_use]

@@ -85,12 +85,17 @@ pub(super) async fn expire(directory: impl Fn() -> Option<Arc<Directory>>) {
     }
 }
 
-/// Waits for the writers of closed interfaces.
+/// Waits for the writers of closed interfaces. What they have not written by then is a gap, as after a crash.
 pub(super) async fn finish(directory: Option<Arc<Directory>>) {
     let deadline = Instant::now() + FINISH_TIMEOUT;
     let wait = move || {
         for ring in directory.iter().flat_map(|directory| directory.rings()) {
-            ring.wait_for(u64::MAX, deadline.saturating_duration_since(Instant::now()));
+            if !ring.wait_for(u64::MAX, deadline.saturating_duration_since(Instant::now())) {
+                tracing::warn!(
+                    directory = %ring.directory().display(),
+                    "timed out writing the newest packets to disk; captures of that time will state a gap"
+                );
+            }
         }
     };
     let _ = tokio::task::spawn_blocking(wait).await;

@@ -218,6 +218,42 @@ async fn restart_leaves_a_gap_that_captures_report() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn frames_that_a_stop_leaves_unwritten_are_logged_and_a_gap() {
+    const FRAMES: u32 = 12_000;
+    let host = TestHost::new();
+    let (directory, client, far) = (host.path("history"), host.client(), host.sender(FAR));
+    let mut first = daemon(&host, &directory, &["--history=64Mi", "--disk-history-rate=1M"]);
+    let attachment = attach(&client, mirror(NEAR)).await;
+    wait_until_written(&client, realtime_ns()).await;
+    for sent in (1000..=FRAMES).step_by(1000) {
+        (sent - 1000..sent).for_each(|number| far.send(&frame(number, 53, 1400)).unwrap());
+        wait_for(&client, "they have arrived", |status| {
+            status.counters.packets == u64::from(sent)
+        })
+        .await;
+    }
+    let arrived_ns = realtime_ns();
+    first.signal(rustix::process::Signal::TERM);
+    assert!(first.0.wait().unwrap().success());
+    drop(attachment);
+    let log = std::fs::read_to_string(host.path("daemon.log")).unwrap();
+    assert!(
+        log.contains("timed out writing the newest packets to disk"),
+        "{log}"
+    );
+
+    let _second = daemon(&host, &directory, &[]);
+    let _attachment = attach(&client, mirror(NEAR)).await;
+    let (ended, packets) = run_capture(&host, from_the_start("udp", 1)).await;
+    assert!(packets.len() < FRAMES as usize && missing(&packets) == 0);
+    let (disk, last_ns) = (ended.disk.unwrap(), ended.last_packet_ns.unwrap());
+    assert!(
+        matches!(disk.gaps[..], [gap] if (last_ns..arrived_ns).contains(&gap.from_ns) && gap.until_ns > arrived_ns),
+        "{disk:?}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn cut_off_is_counted_and_spares_memory_and_live_packets() {
     let host = TestHost::alone();
     let _daemon = daemon(
