@@ -453,15 +453,9 @@ fn cut_until_wanted(disk: Option<&Arc<DiskRing>>) {
     if let Some(ring) = disk {
         engine.ensure_disk_writer(ring, false).unwrap();
     }
-    let ring_packets = engine.counters().received();
-    let receives = || {
-        sent += send(1);
-        match &uncut {
-            Some(feed) => feed.status().packets > 0,
-            None => engine.counters().received() > ring_packets + 10,
-        }
-    };
-    blocking::until_true("the flow is received again", receives);
+    // A queue handles its commands in order, and replies to a capture. This one does not want the flow.
+    let barrier = engine.capture(without_past("tcp"), tempfile::tempfile().unwrap(), Box::new(drop));
+    engine.cancel(barrier.unwrap().id, StopReason::Cancelled, None);
     let settled = |sent: u64| {
         let counters = blocking::until("all is counted", || engine.counters(), |now| now.packets == sent);
         assert_eq!(
@@ -476,7 +470,10 @@ fn cut_until_wanted(disk: Option<&Arc<DiskRing>>) {
         counters.cut_in_kernel
     };
     let cut = settled(sent);
-    sent += (0..150).map(|_| send(50)).sum::<u64>();
-    assert_eq!(settled(sent), cut);
+    let later = (0..150).map(|_| send(50)).sum::<u64>();
+    assert_eq!(settled(sent + later), cut);
+    if let Some(feed) = uncut {
+        blocking::until_true("the second feed has them", || feed.status().packets >= later);
+    }
     assert!(engine.shunted(&(0..u64::MAX)).is_empty());
 }

@@ -14,6 +14,7 @@ use futures::future::join_all;
 use rustix::process::{Signal, kill_process};
 use trawl_api::AnalyzerStatus;
 use trawl_config::pods::AnalyzerSpec;
+use trawl_fixtures::wait::Wait;
 use trawl_traffic::capture_file::pcap_of;
 
 use crate::Pod;
@@ -110,6 +111,7 @@ async fn compare(
     cases: &[Case],
     frames: &[Frame],
     taps: &[fn(&mut AnalyzerSpec)],
+    history_bytes: Option<u64>,
     replay: impl AsyncFn(&Pod, &Container),
     judge: impl Fn(&Outcome) -> Vec<String>,
 ) {
@@ -119,7 +121,8 @@ async fn compare(
         .iter()
         .flat_map(|version| taps.iter().map(move |tap| (version, tap)));
     let pods = Vec::from_iter(runs.map(|(version, tap)| {
-        let pod = version.pod(tap);
+        let mut pod = version.pod(tap);
+        pod.history_bytes = history_bytes;
         std::fs::write(
             pod.path("upstream/names.rules"),
             include_str!("detection/names.rules"),
@@ -177,7 +180,7 @@ async fn compare_whole(cases: &[Case], taps: &[fn(&mut AnalyzerSpec)], place: u6
         ]
         .concat()
     };
-    compare(cases, &frames, taps, replay, judge).await;
+    compare(cases, &frames, taps, None, replay, judge).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -208,6 +211,29 @@ async fn connections_on_the_ports_of_cut_transfers_raise_their_alert() {
     compare_whole(&cases, &[recommended], 1, 1).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn connection_on_the_ports_of_a_transfer_that_the_kernel_cuts_raises_its_alert() {
+    let transfer = Connection::new(Protocol::Tls13, 0, [100, 20_000_000], Ending::ServerFin);
+    let short = Connection::new(Protocol::Tls13, 1, [100, 200], Ending::ClientFin);
+    let cases = [Case::new(0, vec![transfer, short])];
+    let frames = record(&cases);
+    let link = on_link(&cases, &frames);
+    let replay = async |pod: &Pod, _: &Container| {
+        // The daemon measures the link for a second, so the transfer is paced until the cut begins.
+        let mut rest = link.chunks(100);
+        let send_more = async || {
+            let chunk = rest.next().expect("the kernel cuts the transfer");
+            pod.send(chunk.iter().cloned()).await;
+            pod.tap().await.counters.cut_in_kernel
+        };
+        let wait = Wait::new("the kernel cuts").every(Duration::from_millis(30));
+        wait.until(send_more, Option::is_some).await.unwrap();
+        pod.send(rest.flatten().cloned()).await;
+    };
+    let judge = |outcome: &Outcome| [outcome.differences(&cases), outcome.uninspected(&cases, 1, 1)].concat();
+    compare(&cases, &frames, &[recommended], Some(8 << 20), replay, judge).await;
+}
+
 /// In the file, Suricata finds only the first of them.
 #[tokio::test(flavor = "multi_thread")]
 async fn quic_connections_on_one_port_all_raise_their_alert() {
@@ -221,7 +247,7 @@ async fn quic_connections_on_one_port_all_raise_their_alert() {
         let missed = missed.map(|place| format!("connection {place} has no alert"));
         Vec::from_iter(missed.chain(outcome.differences(&cases)))
     };
-    compare(&cases, &frames, &[recommended, |_| ()], replay, judge).await;
+    compare(&cases, &frames, &[recommended, |_| ()], None, replay, judge).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -251,7 +277,7 @@ async fn connections_on_the_ports_of_shed_transfers_raise_their_alert() {
         assert_eq!(pod.report.borrow().restarts, 0);
     };
     let small_ring = |spec: &mut AnalyzerSpec| spec.settings.ring_mib = Some(4);
-    compare(&cases, &frames, &[small_ring], replay, |outcome| {
+    compare(&cases, &frames, &[small_ring], None, replay, |outcome| {
         outcome.uninspected(&cases, 1, 1)
     })
     .await;
@@ -275,7 +301,7 @@ async fn connections_on_the_ports_of_shunted_transfers_raise_their_alert() {
     });
     let link = on_link(&cases, passed);
     let replay = async |pod: &Pod, _: &Container| pod.send(link.iter().cloned()).await;
-    compare(&cases, &frames, &[recommended], replay, |outcome| {
+    compare(&cases, &frames, &[recommended], None, replay, |outcome| {
         outcome.uninspected(&cases, 1, 1)
     })
     .await;

@@ -53,6 +53,8 @@ pub struct Pod {
     pub site: watch::Sender<SiteLayer>,
     pub observations: Observations,
     pub report: watch::Sender<AnalyzerReport>,
+    /// The size of the history in memory, instead of the daemon's default.
+    pub history_bytes: Option<u64>,
     link: watch::Sender<Link>,
     root: tempfile::TempDir,
 }
@@ -112,6 +114,7 @@ impl Pod {
             site: watch::Sender::new(Some(Ok(Default::default()))),
             observations: Observations::default(),
             report: watch::Sender::new(AnalyzerReport::new(analyzer)),
+            history_bytes: None,
             link,
             root,
         }
@@ -165,10 +168,11 @@ impl Pod {
             interface: NEAR.into(),
             promiscuous: true,
         });
-        let _attachment = daemon
-            .attach(Attach::new(self.context.tap.clone(), source))
-            .await
-            .unwrap();
+        let request = Attach {
+            history_bytes: self.history_bytes,
+            ..Attach::new(self.context.tap.clone(), source)
+        };
+        let _attachment = daemon.attach(request).await.unwrap();
         loop {
             let mut status = daemon.status().await.unwrap();
             self.link.send_replace(Link {
