@@ -17,15 +17,16 @@ mod status;
 mod supervision;
 mod totals;
 
+use std::fs::File;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Instant;
 
 use parking_lot::Mutex;
 use tokio::sync::{OwnedRwLockReadGuard, RwLock, watch};
-use trawl_control::{CaptureNotes, ErrorCode, ErrorReply, Omission, OmissionCause, TapIdentity};
+use trawl_control::{CaptureNotes, ErrorCode, ErrorReply, Omission, TapIdentity};
 use trawl_dataplane::ring::RingOptions;
-use trawl_dataplane::{Engine, RunningCapture, clock};
+use trawl_dataplane::{CaptureSpec, Engine, EngineError, OnEnd, RunningCapture, clock};
 use trawl_filter::Exclusion;
 use trawl_history::DiskRing;
 
@@ -196,22 +197,29 @@ impl Attachment {
         self.state.lock().closed.clone()
     }
 
+    /// Starts a capture whose closing comment names the omissions of [`Self::notes`].
+    pub fn capture(
+        self: &Arc<Self>,
+        spec: CaptureSpec,
+        file: File,
+        on_end: OnEnd,
+    ) -> Result<RunningCapture, EngineError> {
+        // A writer whose output hangs must not keep the memory of a closed attachment.
+        let weak = Arc::downgrade(self);
+        let outages = move |window: Range<u64>| {
+            weak.upgrade().map_or_else(Vec::new, |attachment| {
+                attachment.poll_links();
+                attachment.outages(&window)
+            })
+        };
+        self.engine
+            .capture_with_outages(spec, file, Some(Box::new(outages)), on_end)
+    }
+
     /// The notes of a capture, with the parts of its window in which an interface could not receive, or its flows may have
     /// been shunted.
     pub fn notes(&self, capture: &RunningCapture) -> CaptureNotes {
-        let (mut notes, window) = (capture.notes(), capture.covered_from_ns..capture.end_ns());
-        for mut outage in self.outages(&window) {
-            if outage.cause == OmissionCause::Shunted {
-                outage.until_ns = outage.until_ns.min(capture.unshunted_from_ns);
-            }
-            notes
-                .omissions
-                .extend((outage.from_ns < outage.until_ns).then_some(outage));
-        }
-        notes
-            .omissions
-            .sort_by_key(|omission| omission.cause == OmissionCause::Shunted);
-        notes
+        capture.notes_with(self.outages(&(capture.covered_from_ns..capture.end_ns())))
     }
 
     fn own_outages(&self, window: &Range<u64>) -> impl Iterator<Item = Omission> {

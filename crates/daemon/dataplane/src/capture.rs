@@ -23,10 +23,11 @@ pub(crate) mod window;
 mod write_choice;
 pub(crate) mod writer;
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use trawl_control::{CaptureNotes, ChecksumAlgorithm, Ended};
+use trawl_control::{CaptureNotes, ChecksumAlgorithm, Ended, Omission};
 use trawl_filter::Filter;
 use trawl_pcapng::write::{self, FileHeader};
 
@@ -35,6 +36,10 @@ use window::Window;
 
 /// Called once by the writer thread, when the file is finished.
 pub type OnEnd = Box<dyn FnOnce(Ended) + Send>;
+
+/// Returns the parts of a window in which an interface could not receive, or the kernel shunted flows. Called once by the
+/// writer thread, before it finishes the file.
+pub type Outages = Box<dyn FnOnce(Range<u64>) -> Vec<Omission> + Send>;
 
 /// Filter and limits of a capture.
 #[derive(Clone, Debug)]
@@ -133,8 +138,6 @@ pub struct RunningCapture {
     pub requested_from_ns: u64,
     /// Actual start of the window: the requested one, or as far back as the history reaches.
     pub covered_from_ns: u64,
-    /// From this time on the kernel shunts no flow that its filter may match.
-    pub unshunted_from_ns: u64,
     pub(crate) window: Arc<Window>,
 }
 
@@ -150,6 +153,12 @@ impl RunningCapture {
     #[must_use]
     pub fn notes(&self) -> CaptureNotes {
         self.window.notes()
+    }
+
+    /// The same, with those outages of its window that concern the capture. A shunt does so only until the capture has started.
+    #[must_use]
+    pub fn notes_with(&self, outages: Vec<Omission>) -> CaptureNotes {
+        self.window.notes_with(outages)
     }
 
     /// The end of its window, as far as that is known.

@@ -51,7 +51,7 @@ use crate::capture::reservation::{Claim, LimitReached, ReservationLimits, Reserv
 use crate::capture::statistics::{self, MeasuredLosses};
 use crate::capture::window::Window;
 use crate::capture::writer::{self, WriterConfig};
-use crate::capture::{CaptureSpec, OnEnd, RunningCapture};
+use crate::capture::{CaptureSpec, OnEnd, Outages, RunningCapture};
 use crate::disk_history::flow_writer::FlowWriterHandle;
 use crate::feed::sender::Feed;
 use crate::past::Past;
@@ -226,7 +226,22 @@ impl Engine {
         file: File,
         on_end: OnEnd,
     ) -> Result<RunningCapture, EngineError> {
+        self.capture_with_outages(spec, file, None, on_end)
+    }
+
+    /// Like [`Self::capture`]. The closing comment of the file also names the outages, which only the caller knows.
+    ///
+    /// # Errors
+    /// See [`EngineError`].
+    pub fn capture_with_outages(
+        &self,
+        spec: CaptureSpec,
+        file: File,
+        outages: Option<Outages>,
+        on_end: OnEnd,
+    ) -> Result<RunningCapture, EngineError> {
         let mut destination = Destination::new(&spec, file, self.measured, on_end);
+        destination.outages = outages;
         destination.file.keep_flushed();
         let header_bytes = destination.header.as_ref().map_or(0, Vec::len);
         if header_bytes <= MAX_HEADER_BYTES
@@ -321,6 +336,9 @@ impl Engine {
             .filter(|_| spec.trigger_ns.is_none() && spec.pre_trigger_ns == 0)
             .unwrap_or(requested_from_ns);
         let covered_from_ns = requested_from_ns.max(complete_from_ns).min(window.end_ns());
+        window
+            .unshunted_from_ns
+            .store(clock::realtime_ns(), Ordering::Relaxed);
         window.begin(covered_from_ns);
         self.open_to_joins(&window, requested_from_ns);
         refresh(&self.receivers);
@@ -329,7 +347,6 @@ impl Engine {
             started_at_ns: now,
             requested_from_ns,
             covered_from_ns,
-            unshunted_from_ns: clock::realtime_ns(),
             window,
         })
     }
@@ -371,10 +388,14 @@ impl Engine {
             };
             receiver.send(Command::Capture(Box::new(start), reply.clone()))?;
         }
-        let each = (0..self.receivers.len()).map(|_| threads::receive(&replies, START_TIMEOUT));
-        each.max_by_key(|complete_from| complete_from.as_ref().map_or(u64::MAX, |ns| *ns))
-            .unwrap_or(Ok(from_ns))
-            .map_err(|_| EngineError::Gone)
+        let mut complete_from_ns = from_ns;
+        for _ in self.receivers.iter() {
+            let queue = threads::receive(&replies, START_TIMEOUT).map_err(|_| EngineError::Gone)?;
+            complete_from_ns = complete_from_ns.max(queue.complete_from_ns);
+            // Not in the receive thread, whose ring could overflow while the filter is applied to thousands of flows.
+            window.record_cuts(&queue.cuts, &spec.filter);
+        }
+        Ok(complete_from_ns)
     }
 
     /// Returns a function that asks these queues for the progress of a capture or feed.

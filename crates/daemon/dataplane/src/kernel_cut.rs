@@ -9,7 +9,7 @@ mod tests;
 
 use trawl_filter::flow_table::FlowMark;
 
-pub(crate) use self::log::CutLog;
+pub(crate) use self::log::{CutLog, Cuts};
 use crate::clock::SECOND_NS;
 use crate::feed::Selection;
 

@@ -26,7 +26,7 @@ pub use archive::{ExportedContext, export_flow, read_context};
 pub use capture::backfill::{Exported, export};
 pub use capture::event::EventSpec;
 pub use capture::reservation::ReservationLimits;
-pub use capture::{CaptureSpec, OnEnd, RunningCapture, Written};
+pub use capture::{CaptureSpec, OnEnd, Outages, RunningCapture, Written};
 pub use engine::{Engine, EngineError, FeedHandle, SteppedEngine};
 pub use feed::{FeedOutput, SendReport};
 pub use interface::{InterfaceName, MirrorInterface, NodeInterface};

@@ -160,9 +160,7 @@ async fn start(
             drop(permit);
             drop(sender.send(ended));
         };
-        attachment
-            .engine
-            .capture(spec, File::from(output.take()), Box::new(on_end))
+        attachment.capture(spec, File::from(output.take()), Box::new(on_end))
     });
     match started.await {
         Ok(Ok(running)) => Ok((running, ended)),

@@ -73,6 +73,7 @@ fn sigint_and_sighup_finish_the_file() {
             printed.contains("interrupted; the file is complete up to then"),
             "{printed}"
         );
+        assert!(printed.contains("f: 1 packet, "), "{printed}");
         assert_eq!(packets_of(&host.path("f")).len(), 1);
     }
 }
@@ -100,6 +101,34 @@ fn recording_reports_that_the_link_is_down() {
     let (code, printed) = Recording::start(&host, &["--node", "--duration", "100ms", "-o", "f"]).finish();
     assert_eq!(code, Some(0), "{printed}");
     assert!(printed.contains("is down"), "{printed}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn closing_comment_names_an_outage_of_the_link() {
+    for has_daemon in [false, true] {
+        let host = TestHost::new();
+        let _daemon = has_daemon.then(|| host.start_daemon(host.daemon_command(&[])));
+        let _attachment = match has_daemon {
+            true => Some(attach(&host.client(), node(NEAR)).await),
+            false => None,
+        };
+        let child = Recording::start(&host, &["--duration", "1h", "-o", "f"]);
+        let size = || std::fs::metadata(host.path("f")).map_or(0, |file| file.len());
+        let far = host.sender(FAR);
+        trawl_fixtures::wait::blocking::until_true("the file has packets", || {
+            far.send(&frame(1, 53, 1400)).unwrap();
+            size() > 1400
+        });
+        host.ip(&["link", "set", FAR, "down"]);
+        child.signal(Signal::INT);
+        let (code, printed) = child.finish();
+        assert_eq!(code, Some(0), "{printed}");
+        let file = std::fs::read(host.path("f")).unwrap();
+        assert!(
+            String::from_utf8_lossy(&file).contains("; may lack more: LinkDown "),
+            "{printed}"
+        );
+    }
 }
 
 #[test]

@@ -12,7 +12,7 @@ use super::encoder::Encoded;
 use super::output_file::OutputFile;
 use super::statistics::{self, MeasuredLosses};
 use super::window::Ending;
-use super::{CaptureSpec, OnEnd};
+use super::{CaptureSpec, OnEnd, Outages};
 use crate::buffers::packet_blocks::PacketSummary;
 
 /// Gathered bytes that are worth a direct write.
@@ -48,6 +48,7 @@ pub(crate) struct Destination {
     pub past: Vec<PastPart>,
     /// The packets that are written with the header.
     first: Encoded,
+    pub outages: Option<Outages>,
     on_end: OnEnd,
 }
 
@@ -67,6 +68,7 @@ impl Destination {
             flush_at: None,
             past: Vec::new(),
             first: Encoded::default(),
+            outages: None,
             on_end,
         }
     }

@@ -5,11 +5,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
 use parking_lot::Mutex;
-use trawl_control::{CaptureNotes, Omission, StopReason};
+use trawl_control::{CaptureNotes, Omission, OmissionCause, StopReason};
+use trawl_filter::Filter;
 use trawl_history::archive::Gap;
 
 use super::destination::Destination;
 use super::event::EventCapture;
+use crate::kernel_cut::Cuts;
 use crate::{clock, gaps};
 
 /// A capture lags until no queue has said so for this long.
@@ -89,6 +91,8 @@ pub(crate) struct Window {
     pub earlier_omissions: Mutex<Vec<Omission>>,
     /// When the kernel had cut flows that the filter may match, for each queue.
     pub cut_in_kernel: Mutex<Vec<Gap>>,
+    /// From this time on the kernel shunts no flow that the filter may match.
+    pub unshunted_from_ns: AtomicU64,
     /// See [`CaptureNotes::unauthenticated`].
     pub unauthenticated: AtomicBool,
 }
@@ -115,6 +119,7 @@ impl Window {
             flow_starts_room: 0,
             earlier_omissions: Mutex::default(),
             cut_in_kernel: Mutex::default(),
+            unshunted_from_ns: AtomicU64::new(u64::MAX),
             unauthenticated: AtomicBool::new(false),
         }
     }
@@ -164,12 +169,28 @@ impl Window {
         self.room.load(Ordering::Relaxed)
     }
 
+    /// Notes which cuts of a queue concern the capture with this filter.
+    pub fn record_cuts(&self, cuts: &Cuts, filter: &Filter) {
+        if cuts.is_empty() {
+            return;
+        }
+        let past = self.event.as_ref().map(|event| &event.past);
+        let of_event = past.and_then(|past| cuts.gap_matching(&past.flow, 0));
+        let mut of_all = cuts.gap_matching(filter, past.map_or(0, |past| past.others_from_ns));
+        if let Some(gap) = of_all.as_mut().filter(|_| past.is_some() && of_event.is_none()) {
+            gap.cause = OmissionCause::OnlyOtherFlowStarts;
+        }
+        self.cut_in_kernel
+            .lock()
+            .extend(of_event.into_iter().chain(of_all));
+    }
+
     /// The end of the cuts that the file states as no fault of its event's flow.
     pub fn other_flows_cut_end_ns(&self) -> u64 {
         let cuts = self.cut_in_kernel.lock();
         let of_others = cuts
             .iter()
-            .filter(|gap| gap.cause == trawl_control::OmissionCause::OnlyOtherFlowStarts);
+            .filter(|gap| gap.cause == OmissionCause::OnlyOtherFlowStarts);
         of_others.map(|gap| gap.period.end).max().unwrap_or(0)
     }
 
@@ -180,6 +201,25 @@ impl Window {
         let cut = gaps::within(self.cut_in_kernel.lock().iter(), &covered);
         notes.omissions.extend(gaps::omissions(cut));
         notes.unauthenticated = self.unauthenticated.load(Ordering::Relaxed);
+        notes
+    }
+
+    /// The notes with those outages of its window that concern the capture.
+    pub fn notes_with(&self, outages: Vec<Omission>) -> CaptureNotes {
+        let mut notes = self.notes();
+        for mut outage in outages {
+            if outage.cause == OmissionCause::Shunted {
+                outage.until_ns = outage
+                    .until_ns
+                    .min(self.unshunted_from_ns.load(Ordering::Relaxed));
+            }
+            notes
+                .omissions
+                .extend((outage.from_ns < outage.until_ns).then_some(outage));
+        }
+        notes
+            .omissions
+            .sort_by_key(|omission| omission.cause == OmissionCause::Shunted);
         notes
     }
 

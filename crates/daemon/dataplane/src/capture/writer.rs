@@ -235,7 +235,15 @@ impl Writer {
             begun_ns: self.window.begun_ns,
         };
         let clock_source = self.summaries.first().map_or("unknown", |p| p.clock_source);
-        let omissions = self.window.notes().omissions;
+        let from_ns = destination
+            .past
+            .first()
+            .map_or(start.from_ns, |part| part.from_ns);
+        let outages = destination
+            .outages
+            .take()
+            .map(|within| within(from_ns..ending.at_ns));
+        let omissions = self.window.notes_with(outages.unwrap_or_default()).omissions;
         let (ended, on_end) = destination.finish(self.counts(), start, ending, &omissions, clock_source);
         if let Some(event) = &self.window.event {
             event.finish(ended.stop_reason == StopReason::Error);

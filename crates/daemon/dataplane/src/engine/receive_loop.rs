@@ -38,7 +38,7 @@ use crate::disk_history::writer::ToWriter;
 use crate::feed::direct::DirectFeed;
 use crate::feed::sender::{Feed, ToSender};
 use crate::feed::sink::FeedSink;
-use crate::kernel_cut::{CutLog, LinkLoad};
+use crate::kernel_cut::{CutLog, Cuts, LinkLoad};
 use crate::overload::{FeedPressure, Shunter};
 use crate::ring::flow_history::FlowHistory;
 use crate::ring::history::{ExclusionTest, Position, QueueHistory};
@@ -54,8 +54,8 @@ const SURVEY_SPEED: u64 = 4;
 const BACKLOG_FRAMES: u64 = 64;
 
 pub(crate) enum Command {
-    /// Starts a capture. The reply is the time from which on it gets every frame of this queue.
-    Capture(Box<CaptureStart>, SyncSender<u64>),
+    /// Starts a capture.
+    Capture(Box<CaptureStart>, SyncSender<CaptureReply>),
     /// Measures the past of an event.
     Survey(Box<HistorySurvey>),
     /// Starts a feed.
@@ -105,6 +105,14 @@ pub(crate) struct CaptureStart {
     /// Whether the oldest frames of the history in memory can also be read from disk.
     pub has_disk: bool,
     pub out: Sender<WriterMessage>,
+}
+
+/// What a queue has of the past of a capture.
+pub(crate) struct CaptureReply {
+    /// The time from which on the capture gets every frame that the queue has received.
+    pub complete_from_ns: u64,
+    /// What the kernel has cut within the window. These cuts have ended.
+    pub cuts: Cuts,
 }
 
 /// The state of a queue after [`ReceiveLoop::step`].
@@ -395,7 +403,8 @@ impl ReceiveLoop {
             Command::Capture(start, reply) => {
                 let mut sink = CaptureSink::new(start.window, start.out, &mut self.pool);
                 sink.earlier_shunted = self.lift_all_shunts();
-                self.record_cut_gaps(&sink.window, &start.filter, start.from_ns);
+                let until_ns = sink.window.end_ns().min(clock::realtime_ns());
+                let cuts = self.cut_log.within(&(start.from_ns..until_ns));
                 if start.drop_duplicates {
                     sink.drop_duplicates(&self.pool);
                 }
@@ -405,7 +414,10 @@ impl ReceiveLoop {
                 self.cursors
                     .push(HistoryCursor::new(start.filter.into(), sink, at));
                 self.divide_pool();
-                let _ = reply.send(from_ns);
+                let _ = reply.send(CaptureReply {
+                    complete_from_ns: from_ns,
+                    cuts,
+                });
             }
             Command::Survey(survey) => {
                 let place = self

@@ -1,6 +1,7 @@
 //! The flows that the kernel has cut within the reach of the history in memory. None is forgotten earlier.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use trawl_control::OmissionCause;
 use trawl_filter::{Conversation, Filter, decode};
@@ -23,7 +24,7 @@ struct CutFlow {
     /// From the beginning of its first cut to the end of its last.
     period: Range<u64>,
     /// The start of a frame for each direction and VLAN.
-    heads: Vec<Vec<u8>>,
+    heads: Arc<Vec<Vec<u8>>>,
 }
 
 impl CutFlow {
@@ -47,14 +48,14 @@ impl CutLog {
         }
         let flow = self.0.entry(tag).or_insert_with(|| CutFlow {
             period: frame.stamp_ns..frame.stamp_ns,
-            heads: Vec::new(),
+            heads: Arc::default(),
         });
         let head = &frame.bytes[..frame.bytes.len().min(HEAD_BYTES)];
         if !flow.has_head_of(head) {
             if flow.heads.len() == MAX_HEADS {
                 return false;
             }
-            flow.heads.push(head.to_vec());
+            Arc::make_mut(&mut flow.heads).push(head.to_vec());
         }
         flow.period.end = whole_second(frame.stamp_ns).end;
         true
@@ -78,13 +79,34 @@ impl CutLog {
         Some(Gap::new(OmissionCause::BulkCut, flow.period.clone()))
     }
 
-    /// The part of a window in which flows were cut that a filter may match.
-    pub fn gap_matching(&self, filter: &Filter, window: &Range<u64>) -> Option<Gap> {
+    /// The cuts within a window. Copies no frame and applies no filter, because a receive thread calls it.
+    pub fn within(&self, window: &Range<u64>) -> Cuts {
+        let parts = self.0.values().filter_map(|flow| {
+            Some(CutFlow {
+                period: gaps::overlap(&flow.period, window)?,
+                heads: Arc::clone(&flow.heads),
+            })
+        });
+        Cuts(parts.collect())
+    }
+}
+
+/// A part of a [`CutLog`], for another thread.
+#[derive(Debug)]
+pub(crate) struct Cuts(Vec<CutFlow>);
+
+impl Cuts {
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// The period from `from_ns` on in which flows were cut that a filter may match.
+    pub fn gap_matching(&self, filter: &Filter, from_ns: u64) -> Option<Gap> {
         let (hosts, mut found) = (HostFilter::of_filters([filter].into_iter()), None::<Gap>);
         let is_wanted =
             |head: &Vec<u8>| hosts.may_match(head) && filter.may_match_flow_of(head, head.len() as u32);
-        for flow in self.0.values() {
-            let Some(period) = gaps::overlap(&flow.period, window) else {
+        for flow in &self.0 {
+            let Some(period) = gaps::overlap(&flow.period, &(from_ns..u64::MAX)) else {
                 continue;
             };
             let is_known = |gap: &Gap| gap.period.start <= period.start && period.end <= gap.period.end;

@@ -92,6 +92,8 @@ fn capture_learns_only_of_the_cuts_that_its_filter_may_match() {
     for (frame, tenths) in [(&data, 15), (&answer, 16), (&tagged, 32)] {
         assert!(add(&mut log, 1, frame, SECOND_NS / 10 * tenths));
     }
+    let cuts = log.within(&(0..3_500_000_000));
+    assert!(log.within(&(4 * SECOND_NS..u64::MAX)).is_empty());
     for (text, is_stated) in [
         (String::new(), true),
         (format!("src host {server}"), true),
@@ -104,15 +106,13 @@ fn capture_learns_only_of_the_cuts_that_its_filter_may_match() {
         ("host 192.0.2.99".into(), false),
     ] {
         let filter = blocking::until("it compiles", || trawl_filter::compile(&text), Result::is_ok).unwrap();
-        let period = log
-            .gap_matching(&filter, &(0..3_500_000_000))
-            .map(|gap| gap.period);
+        let period = cuts.gap_matching(&filter, 0).map(|gap| gap.period);
         assert_eq!(
             period,
             is_stated.then_some(1_500_000_000..3_500_000_000),
             "{text}"
         );
-        assert_eq!(log.gap_matching(&filter, &(4 * SECOND_NS..u64::MAX)), None);
+        assert_eq!(cuts.gap_matching(&filter, 3_500_000_000), None);
     }
 }
 

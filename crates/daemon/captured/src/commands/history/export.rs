@@ -11,6 +11,7 @@ use anyhow::{Context, bail};
 use trawl_control::{Checksum, ChecksumAlgorithm, Ended, StopReason};
 use trawl_dataplane::{CaptureSpec, Past};
 use trawl_serve::signals::ShutdownSignals;
+use trawl_text::counted;
 
 use super::query::{ProgressLine, Query};
 use crate::cli::history::ExportArgs;
@@ -85,9 +86,9 @@ fn export(args: &ExportArgs, query: &Query, file: File, is_stopped: &AtomicBool)
 
 fn summary(args: &ExportArgs, query: &Query, ended: &Ended) -> String {
     let mut text = format!(
-        "{}: {} packets, {}\ncovers {}\n",
+        "{}: {}, {}\ncovers {}\n",
         args.output.display(),
-        ended.packets,
+        counted(ended.packets, "packet"),
         format_bytes(ended.bytes),
         format_period(query.window.start, ended.ended_at_ns)
     );

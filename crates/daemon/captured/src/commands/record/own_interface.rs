@@ -42,7 +42,7 @@ pub(super) async fn record(prepared: Prepared) -> anyhow::Result<(RecordArgs, Ou
     let pre_requested_ns = spec.pre_trigger_ns;
     let (sender, ended) = oneshot::channel();
     let on_end = Box::new(move |ended| drop(sender.send(ended)));
-    let running = attachment.engine.capture(spec, file, on_end)?;
+    let running = attachment.capture(spec, file, on_end)?;
     message!(
         "recording {} ({}) into {}; Ctrl-C ends it early",
         attachment.interfaces,

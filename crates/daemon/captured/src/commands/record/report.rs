@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use tokio::time::{Interval, interval};
 use trawl_control::{AttachmentStatus, Ended, Omission, OmissionCause, StopReason};
+use trawl_text::counted;
 
 use super::Outcome;
 use crate::cli::RecordArgs;
@@ -67,8 +68,9 @@ impl ProgressLine {
 
     pub fn print_written(&self, packets: u64, bytes: u64) {
         self.print(&format!(
-            "{:>5.0} s  {packets} packets  {}",
+            "{:>5.0} s  {}  {}",
             self.began.elapsed().as_secs_f64(),
+            counted(packets, "packet"),
             format_bytes(bytes)
         ));
     }
@@ -94,9 +96,9 @@ pub(super) fn print(args: &RecordArgs, outcome: &Outcome, sha256: &anyhow::Resul
     let ended = &outcome.ended;
     let reason = stop_reason(ended);
     let mut text = format!(
-        "{}: {} packets, {}\nended because {reason}\n",
+        "{}: {}, {}\nended because {reason}\n",
         args.output.display(),
-        ended.packets,
+        counted(ended.packets, "packet"),
         format_bytes(ended.bytes)
     );
     if outcome.pre_requested_ns > 0 {

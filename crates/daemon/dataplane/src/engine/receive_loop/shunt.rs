@@ -2,13 +2,10 @@
 
 use std::sync::atomic::Ordering;
 
-use trawl_control::OmissionCause;
-use trawl_filter::{Conversation, Filter, Flow};
+use trawl_filter::{Conversation, Flow};
 
 use super::ReceiveLoop;
 use crate::archive::messages::ToSink;
-use crate::capture::window::Window;
-use crate::clock;
 use crate::feed::sender::Feed;
 use crate::flow_tag::FlowTag;
 use crate::kernel_cut::UnwantedBulk;
@@ -103,25 +100,6 @@ impl ReceiveLoop {
             true => UnwantedBulk::of(self.all_feeds().map(|feed| &feed.selection)),
             false => UnwantedBulk::default(),
         };
-    }
-
-    /// Tells a capture, whose cuts were just lifted, what the history lacks of its past.
-    pub(super) fn record_cut_gaps(&self, window: &Window, filter: &Filter, from_ns: u64) {
-        if self.cut_log.is_empty() {
-            return;
-        }
-        let until_ns = window.end_ns().min(clock::realtime_ns());
-        let past = window.event.as_ref().map(|event| &event.past);
-        let others_from_ns = past.map_or(from_ns, |past| past.others_from_ns.max(from_ns));
-        let of_event = past.and_then(|past| self.cut_log.gap_matching(&past.flow, &(from_ns..until_ns)));
-        let mut of_all = self.cut_log.gap_matching(filter, &(others_from_ns..until_ns));
-        if let Some(gap) = of_all.as_mut().filter(|_| past.is_some() && of_event.is_none()) {
-            gap.cause = OmissionCause::OnlyOtherFlowStarts;
-        }
-        window
-            .cut_in_kernel
-            .lock()
-            .extend(of_event.into_iter().chain(of_all));
     }
 
     fn lift_shunts(&mut self, is_wanted: impl Fn(FlowTag) -> bool) {

@@ -450,3 +450,33 @@ fn counts_ring_losses_since_the_start_of_the_window() {
     engine.cancel(capture.running.id, StopReason::Cancelled, None);
     assert_eq!(capture.end().0.balance.lost_ring, Some(3));
 }
+
+#[test]
+fn closing_comment_names_outages_and_only_a_shunt_before_the_start() {
+    use trawl_control::{Omission, OmissionCause};
+    for (is_before_start, causes) in [(true, "LinkDown, Shunted"), (false, "LinkDown")] {
+        let (engine, _wires) = engine(1, FRAMES);
+        let outages = move |window: std::ops::Range<u64>| {
+            let from_ns = if is_before_start {
+                window.start - 1
+            } else {
+                window.end - 1
+            };
+            Vec::from(
+                [OmissionCause::LinkDown, OmissionCause::Shunted].map(|cause| Omission {
+                    cause,
+                    from_ns,
+                    until_ns: window.end,
+                    interface: None,
+                    packets: None,
+                }),
+            )
+        };
+        let (file, (done, ended)) = (empty_file(), channel());
+        let (output, on_end) = (file.try_clone().unwrap(), Box::new(move |e| drop(done.send(e))));
+        let running = engine.capture_with_outages(spec(""), output, Some(Box::new(outages)), on_end);
+        engine.cancel(running.unwrap().id, StopReason::Cancelled, None);
+        ended.recv_timeout(TIMEOUT).unwrap();
+        assert!(String::from_utf8_lossy(&content(&file)).contains(&format!("; may lack more: {causes} ")));
+    }
+}

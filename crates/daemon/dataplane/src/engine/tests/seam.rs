@@ -133,7 +133,7 @@ impl Harness {
         let (reply, answer) = sync_channel(1);
         self.receive_loop
             .handle_command(Command::Capture(Box::new(start), reply));
-        let covered_ns = from_ns.max(answer.recv().unwrap()).min(end_ns);
+        let covered_ns = from_ns.max(answer.recv().unwrap().complete_from_ns).min(end_ns);
         window.begin(covered_ns);
         self.captures.push(TestCapture {
             file,
