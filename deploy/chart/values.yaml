@@ -142,6 +142,8 @@ archive:
   size: ""
   # Empty: 17%, because the kubelet evicts pods when less than 15% is free.
   keepFree: ""
+  # What each tap's flow history may write a day into the archive's directory, such as 2T or 100%. Empty: 50% of the file system.
+  flowHistoryDailyWrites: ""
   # Your own Secret, whose entry `key` has the 32 bytes that encrypt the archive and the histories on disk. Empty: a generated key.
   keySecret: ""
   # Empty: `archive` in dataDirectory, or /var/lib/trawl/archive with store.s3 and a dataDirectory in /var/mnt. Flows do not move.

@@ -114,6 +114,12 @@ equal "and so does a key of one's own" "$(archive_key)" '["own",256,true]'
 equal "which no other pod may use" "$(object ValidatingAdmissionPolicy trawl-pods '.spec.variables[] | select(.name == "archiveKeys").expression')" \
   '["trawl-archive-key","own"]'
 for size in 15Mi 50GB 100%; do check "an archive of $size is refused" 'archive.size: .* must be' template --set archive.size=$size; done
+render --set archive.flowHistoryDailyWrites=2T
+equal "the daily writes of the flow history reach the capture daemon" \
+  "$(pod DaemonSet captured '.containers[0].env[] | select(.name == "TRAWL_FLOW_HISTORY_DAILY_WRITES").value')" 2T
+for size in 0 63Mi 200%; do
+  check "daily writes of $size are refused" 'archive.flowHistoryDailyWrites: .* must be' template --set archive.flowHistoryDailyWrites=$size
+done
 check "a misspelt value is not ignored" 'archive.encrypted is no value' template --set archive.encrypted=true
 check "its directory must pass the pod policy" 'archive.directory must begin with' template --set archive.directory=/srv/flows
 

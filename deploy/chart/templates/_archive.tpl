@@ -20,12 +20,16 @@
 
 {{/* Refuses values with which the capture daemon would not start, or that would be ignored. Takes `archive`. */}}
 {{- define "trawl.archive.check" }}
-{{- range keys (omit . "size" "keepFree" "keySecret" "directory") }}{{ fail (printf "archive.%s is no value of this chart" .) }}{{ end }}
+{{- range keys (omit . "size" "keepFree" "flowHistoryDailyWrites" "keySecret" "directory") }}{{ fail (printf "archive.%s is no value of this chart" .) }}{{ end }}
 {{- $factors := dict "" 1 "M" 1000000 "G" 1000000000 "T" 1000000000000 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 }}
-{{- range $name, $value := pick . "size" "keepFree" }}
+{{- range $name, $value := pick . "size" "keepFree" "flowHistoryDailyWrites" }}
   {{- $text := include "trawl.text" $value }}
   {{- $bytes := mul (regexFind "^[0-9]+" $text | atoi) (get $factors (regexReplaceAll "^[0-9]+" $text "") | default 0) }}
-  {{- if not (or (regexMatch "^(|0|[1-9][0-9]?%)$" $text) (ge $bytes 16777216)) }}
+  {{- if eq $name "flowHistoryDailyWrites" }}
+    {{- if not (or (regexMatch "^(|[1-9][0-9]?%|100%)$" $text) (ge $bytes 67108864)) }}
+      {{- fail (printf "archive.%s: %q must be a share from 1%% to 100%%, or 64Mi or more, such as 2T" $name $text) }}
+    {{- end }}
+  {{- else if not (or (regexMatch "^(|0|[1-9][0-9]?%)$" $text) (ge $bytes 16777216)) }}
     {{- fail (printf "archive.%s: %q must be 0, a share from 1%% to 99%%, or 16Mi or more, such as 50Gi" $name $text) }}
   {{- end }}
 {{- end }}
@@ -53,12 +57,13 @@ Takes the root context and the pod's spec.
 {{- $hostPath := dict "path" (include "trawl.archive.directory" $root) "type" "DirectoryOrCreate" }}
 {{- include "trawl.archive.add" (list $pod "volumes" "name" (dict "name" "archive" "hostPath" $hostPath)) }}
 {{- include "trawl.archive.add" (list $captured "volumeMounts" "mountPath" (dict "name" "archive" "mountPath" "/var/lib/trawl/archive")) }}
-{{- $variables := dict "KEY" "/etc/trawl/archive/key" "SIZE" (include "trawl.text" (get $archive "size"))
-      "KEEP_FREE" (include "trawl.text" (get $archive "keepFree") | default "17%") }}
+{{- $variables := dict "ARCHIVE_KEY" "/etc/trawl/archive/key" "ARCHIVE_SIZE" (include "trawl.text" (get $archive "size"))
+      "ARCHIVE_KEEP_FREE" (include "trawl.text" (get $archive "keepFree") | default "17%")
+      "FLOW_HISTORY_DAILY_WRITES" (include "trawl.text" (get $archive "flowHistoryDailyWrites")) }}
 {{- $secret := dict "secretName" (include "trawl.archive.keySecret" $root) "defaultMode" 0400 "optional" true }}
 {{- include "trawl.archive.add" (list $pod "volumes" "name" (dict "name" "archive-key" "secret" $secret)) }}
 {{- include "trawl.archive.add" (list $captured "volumeMounts" "mountPath" (dict "name" "archive-key" "mountPath" "/etc/trawl/archive" "readOnly" true)) }}
 {{- range $name, $value := $variables }}
-  {{- if $value }}{{ include "trawl.archive.add" (list $captured "env" "name" (dict "name" (print "TRAWL_ARCHIVE_" $name) "value" $value)) }}{{ end }}
+  {{- if $value }}{{ include "trawl.archive.add" (list $captured "env" "name" (dict "name" (print "TRAWL_" $name) "value" $value)) }}{{ end }}
 {{- end }}
 {{- end }}

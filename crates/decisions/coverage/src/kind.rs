@@ -85,7 +85,7 @@ kinds! {
     ContentIncomplete: Analyzer, Degraded, "some rules or scripts do not run", "correct the rules or scripts, or their download";
     AnalyzerWarning: Analyzer, Warning, "it runs, but needs attention", "follow the advice in the message, or check its settings and its log";
     HistoryFailing: History, Warning, "captures may not reach as far back", "check the disk of the history";
-    HistoryThinned: History, Warning, "late alerts and contexts may lack those flows", "find the source of that traffic; if it is ordinary, raise --flow-history-daily-writes or accept the problem";
+    HistoryThinned: History, Warning, "late alerts and contexts may lack those flows", "find the source of that traffic; if it is ordinary, raise archive.flowHistoryDailyWrites (--flow-history-daily-writes) or accept the problem";
     NeverRecordUnclear: History, Warning, "traffic that you want recorded may be left out", "correct neverRecord (--never-record); trawlctl tap describe or the log of trawl-standalone suggests a filter";
     ArchiveFailing: Archive, Warning, "alerts may have no packets", "unless the message names another cause, check the disk, and the log of trawl-captured for errors and restarts";
     ArchiveKeyMissing: Archive, Warning, "stored packets cannot be read, or new ones are not stored", "restore the archive key from its backup";

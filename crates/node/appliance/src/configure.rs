@@ -26,13 +26,15 @@ const NODE_NAME: &str = "node-name";
 const FIRST_FIELDS: &str = "name management server token publicName sshKeys";
 const LATER_FIELDS: &str = "tap policy rules retention search store notifications history archive memoryHistory captured sizing dataDisk proxy firewall update install usb";
 /// Fields that are younger than the object that has them, or that accept more than they did at first.
-const INNER_FIELDS: [&str; 14] = [
+const INNER_FIELDS: [&str; 16] = [
     "tap.acceptedProblems",
     "tap.disabledRules",
     "tap.additionalInterfaces",
     "tap.maxSilence",
     "tap.neverRecord",
     "tap.cutEncrypted",
+    "tap.huntNewRules",
+    "archive.flowHistoryDailyWrites",
     "captured.queues",
     "store.s3.proxy",
     "policy.maxCapturesPerRule",
@@ -292,6 +294,16 @@ mod tests {
         assert_eq!(unknown_fields(file, "store"), ["store.s3.proxy"]);
         assert!(unknown_fields(file, &known_fields()).is_empty());
         assert!(unknown_fields(br#"{"store": {"s3": {}}}"#, "store").is_empty());
+    }
+
+    #[test]
+    fn rollback_notices_the_hunts_and_the_daily_writes() {
+        let file = br#"{"tap": {"huntNewRules": false}, "archive": {"flowHistoryDailyWrites": "2T"}}"#;
+        assert_eq!(
+            unknown_fields(file, LATER_FIELDS),
+            ["tap.huntNewRules", "archive.flowHistoryDailyWrites"]
+        );
+        assert!(unknown_fields(file, &known_fields()).is_empty());
     }
 
     #[test]

@@ -81,12 +81,13 @@ pub(crate) struct DiskHistory {
     pub encrypted: bool,
 }
 
-/// The archive of alert flows. What is absent stays as the image has it.
+/// The archive of alert flows, and the flow history in its directory. What is absent stays as the image has it.
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub(crate) struct FlowArchive {
     pub size: Option<String>,
     pub keep_free: Option<String>,
+    pub flow_history_daily_writes: Option<String>,
     /// In base64.
     pub key: Option<String>,
 }
@@ -348,6 +349,11 @@ fn archive_rules(archive: &FlowArchive) -> Vec<Requirement> {
         require(
             archive.keep_free.as_deref().is_none_or(is_disk_space),
             "archive.keepFree: must be \"0\", a share from 1% to 99%, or 64Mi or more, such as 10Gi",
+        ),
+        require(
+            (archive.flow_history_daily_writes.as_deref())
+                .is_none_or(|text| text == "100%" || (text != "0" && is_disk_space(text))),
+            "archive.flowHistoryDailyWrites: must be a share from 1% to 100%, or 64Mi or more, such as 2T",
         ),
         require(
             archive.key.is_none() || archive.key_bytes().is_some(),

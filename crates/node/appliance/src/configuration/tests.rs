@@ -266,6 +266,14 @@ fn each_wrong_setting_is_named_by_field_without_its_value() {
         (json!({"history": {"size": "1Gi\nA=hunter2"}}), "history.size"),
         (json!({"archive": {"size": "1Gi\nA=hunter2"}}), "archive.size"),
         (json!({"archive": {"keepFree": "100%"}}), "archive.keepFree"),
+        (
+            json!({"archive": {"flowHistoryDailyWrites": "0"}}),
+            "archive.flowHistoryDailyWrites: must",
+        ),
+        (
+            json!({"archive": {"flowHistoryDailyWrites": "200%"}}),
+            "archive.flowHistoryDailyWrites: must",
+        ),
         (json!({"archive": {"key": "hunter2A"}}), "archive.key"),
         (json!({"history": {"maxAgeHours": 0}}), "history.maxAgeHours"),
         (json!({"dataDisk": "hunter2"}), "dataDisk: must be the path"),

@@ -12,12 +12,13 @@ pub fn environment(archive: &FlowArchive) -> String {
     let key =
         (archive.key.is_some()).then(|| format!("/run/credentials/trawl-captured.service/{CREDENTIAL}"));
     [
-        ("SIZE", &archive.size),
-        ("KEEP_FREE", &archive.keep_free),
-        ("KEY", &key),
+        ("ARCHIVE_SIZE", &archive.size),
+        ("ARCHIVE_KEEP_FREE", &archive.keep_free),
+        ("ARCHIVE_KEY", &key),
+        ("FLOW_HISTORY_DAILY_WRITES", &archive.flow_history_daily_writes),
     ]
     .into_iter()
-    .filter_map(|(name, value)| Some(format!("TRAWL_ARCHIVE_{name}={}\n", value.as_ref()?)))
+    .filter_map(|(name, value)| Some(format!("TRAWL_{name}={}\n", value.as_ref()?)))
     .collect()
 }
 
@@ -39,6 +40,10 @@ mod tests {
     fn variables_are_only_those_that_the_file_names() {
         let of = |archive| environment(&joining(&json!({"archive": archive})).archive);
         assert_eq!(of(json!({})), "");
+        assert_eq!(
+            of(json!({"flowHistoryDailyWrites": "100%"})),
+            "TRAWL_FLOW_HISTORY_DAILY_WRITES=100%\n"
+        );
         assert_eq!(
             of(json!({"size": "30%", "keepFree": "5Gi", "key": "A".repeat(43) + "="})),
             "TRAWL_ARCHIVE_SIZE=30%\nTRAWL_ARCHIVE_KEEP_FREE=5Gi\n\
