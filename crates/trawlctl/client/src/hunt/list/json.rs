@@ -156,6 +156,7 @@ fn read_pattern(pattern: &str, place: usize, list: &mut List) -> bool {
                     || path.contains("ja4")
             }
         };
+        let values = &values.replace("\\'", "'");
         match operator {
             "=" if is_known && read_value(values.trim().trim_matches('\''), place, list) => {}
             "IN" | "ISSUBSET" if is_known && read_text(values, place, list) => {}

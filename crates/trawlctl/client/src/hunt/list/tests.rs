@@ -121,6 +121,65 @@ fn no_indicator_is_lost_or_changed_in_silence() {
 }
 
 #[test]
+fn url_is_whole_between_quotes_and_before_punctuation() {
+    for (text, indicators) in [
+        ("\"http://a.example/p,q/(1)\"", "http://a.example/p,q/(1)"),
+        (
+            "See <a.example/p,q> or `b.example/(1)`.",
+            "http://a.example/p,q http://b.example/(1)",
+        ),
+        (
+            "['http://a.example/it's','b.example/p,q']",
+            "http://a.example/it's http://b.example/p,q",
+        ),
+        ("It calls “http://a.example/p,” too.", "http://a.example/p"),
+        (
+            "\"http://a.example/p,http://b.example/q\"",
+            "http://a.example/p http://b.example/q",
+        ),
+        (
+            "[a](http://a.example/p),[b](http://b.example/q)",
+            "http://a.example/p http://b.example/q",
+        ),
+        (
+            "(see http://a.example/p). Or b.example/q, too",
+            "http://a.example/p http://b.example/q",
+        ),
+        (
+            "http://a.example/p?q=1,2 http://b.example,x",
+            "http://a.example/p http://b.example",
+        ),
+        ("http://a.example/p;v=1", "http://a.example/p"),
+    ] {
+        assert_eq!(read(text), (indicators.into(), Vec::new()), "{text}");
+    }
+}
+
+#[test]
+fn url_that_may_be_cut_is_named() {
+    for rest in [",q", "(1)/q", ")q", "'s", ",-,q", ",,q"] {
+        for text in [
+            format!("http://a.example/p{rest}"),
+            format!("\"a.example/p{rest} is bad\""),
+        ] {
+            let (indicators, unused) = read(&text);
+            assert_eq!(indicators, "http://a.example/p", "{text}");
+            assert!(unused.concat().ends_with("in double quotes): line 1"), "{text}");
+        }
+    }
+}
+
+#[test]
+fn stix_keeps_the_commas_and_quotes_of_urls() {
+    let pattern = r"[url:value IN ('http://a.example/p,q','http://b.example/(1)') OR url:value = 'http://c.example/it\'s']";
+    let bundle = json!({"type": "bundle", "id": "bundle--1", "objects": [{"type": "indicator", "id": "indicator--1", "pattern": pattern}]});
+    assert_eq!(
+        read(&bundle.to_string()).0,
+        "http://a.example/p,q http://b.example/(1) http://c.example/it's"
+    );
+}
+
+#[test]
 fn stix_gives_the_values_of_its_patterns_and_observables() {
     let indicator = |pattern: &str| json!({"type": "indicator", "id": "indicator--1", "pattern": pattern});
     let bundle = json!({"type": "bundle", "id": "bundle--1", "objects": [

@@ -11,6 +11,10 @@ pub const OTHER_TYPE: &str = "a type that records do not have";
 const MALFORMED: &str = "a damaged address or hash";
 const FILE_OR_MAIL: &str = "a file name or a mail address";
 const NOT_UTF8: &str = "a word that is not saved as UTF-8";
+const CUT_URL: &str =
+    "the rest of a URL that may end at a comma, apostrophe or bracket (put a whole URL in double quotes)";
+/// Separate words, but can also be part of a URL's path. Records have no path beyond a `;`.
+const AMBIGUOUS: [char; 4] = [',', '\'', '(', ')'];
 /// No indicator is longer.
 const MAX_WORD_BYTES: usize = 8192;
 /// Endings of files that reports name, and that are no top-level domains.
@@ -126,13 +130,62 @@ pub fn read_value(text: &str, place: usize, list: &mut List) -> bool {
     true
 }
 
+fn ends_url(c: char) -> bool {
+    c.is_whitespace() || ";|\"`<>“”‘’".contains(c)
+}
+
+fn first_word(text: &str) -> &str {
+    let mut words = text.split(|c: char| ends_url(c) || AMBIGUOUS.contains(&c));
+    words.next().unwrap_or_default()
+}
+
+/// The URL at the start of `text`, if it is alone between quotes. `before` is the character before the text.
+fn quoted_url(text: &str, before: char) -> Option<&str> {
+    if !"\"'`<“‘".contains(before) {
+        return None;
+    }
+    let is_end = |&(at, c): &(usize, char)| {
+        at > MAX_WORD_BYTES
+            || ends_url(c)
+            || (c == '\'' && c == before && !text[at + 1..].starts_with(char::is_alphanumeric))
+    };
+    let (url, rest) = text.split_at(text.char_indices().find(is_end).map_or(text.len(), |(at, _)| at));
+    let is_alone = !rest.starts_with(char::is_whitespace) && !url[first_word(url).len()..].contains("://");
+    (is_alone && url.len() <= MAX_WORD_BYTES).then(|| url.trim_end_matches(','))
+}
+
+/// Whether `rest` may continue the path of the URL that it follows. `before` is the character before that URL.
+fn may_continue_path(rest: &str, before: char) -> bool {
+    let is_closed = before == '(' && rest.starts_with(')');
+    let next = first_word(rest.trim_start_matches(AMBIGUOUS));
+    !is_closed && !next.contains("://") && next.contains(|c: char| !".:!?*_]".contains(c))
+}
+
 /// Adds all indicators of a text. Returns whether it has one, or a word that is named as unusable.
 pub fn read_text(text: &str, place: usize, list: &mut List) -> bool {
-    let (text, mut has_any) = (refang(text), false);
-    let is_separator = |c: char| c.is_whitespace() || ",;|\"'`<>()“”‘’".contains(c);
-    for read in text.split(is_separator).map(word) {
+    let (plain, mut has_any) = (refang(text), false);
+    // `refang` removes the quotes around a whole text.
+    let mut next = text
+        .trim_start()
+        .chars()
+        .next()
+        .map(|first| (first, plain.as_str()));
+    while let Some((before, rest)) = next {
+        let mut taken = first_word(rest);
+        let mut read = word(taken);
+        let has_path = matches!(read.as_deref(), Ok([Indicator::Url(url)]) if url.path.is_some());
+        if has_path && !taken.contains(['?', '#']) && rest[taken.len()..].starts_with(AMBIGUOUS) {
+            if let Some(url) = quoted_url(rest, before) {
+                (taken, read) = (url, word(url));
+            } else if may_continue_path(&rest[taken.len()..], before) {
+                // The shorter URL stays, because it finds all that the longer one would.
+                list.add(place, Err(CUT_URL));
+            }
+        }
         has_any |= read != Ok(Vec::new());
         list.add(place, read);
+        let mut after = rest[taken.len()..].chars();
+        next = after.next().map(|separator| (separator, after.as_str()));
     }
     has_any
 }
