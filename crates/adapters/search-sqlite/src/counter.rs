@@ -16,12 +16,13 @@ pub fn write(path: &Path, number: u64) -> io::Result<()> {
     file.set_permissions(Permissions::from_mode(0o640))
 }
 
-/// Returns the number, or 0 for a missing or damaged file. Must precede the reading of the counted data.
-pub fn read(path: &Path) -> u64 {
-    match fs::read(path).unwrap_or_default().as_chunks() {
+/// Returns the number, or `None` without a readable file. Content that a crash has left empty or torn counts as 0.
+/// Must precede the reading of the counted data.
+pub fn read(path: &Path) -> Option<u64> {
+    match fs::read(path).ok()?.as_chunks() {
         ([number, inverted], []) if u64::from_le_bytes(*number) == !u64::from_le_bytes(*inverted) => {
-            u64::from_le_bytes(*number)
+            Some(u64::from_le_bytes(*number))
         }
-        _ => 0,
+        _ => Some(0),
     }
 }

@@ -36,6 +36,8 @@ pub enum Error {
     Newer { path: PathBuf, version: u32 },
     #[error("{}: its last {rows} records are missing, because its -wal file was damaged or removed", .path.display())]
     LostRows { path: PathBuf, rows: u64 },
+    #[error("{}: its last records may be missing, because its -rows file was removed or cannot be read", .0.display())]
+    LostCount(PathBuf),
     #[error("{} was moved or deleted", .0.display())]
     LostFile(PathBuf),
     #[error("no file of the records can be read: {0}")]

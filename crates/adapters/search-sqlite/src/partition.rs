@@ -87,7 +87,7 @@ pub fn list(directory: &Path) -> Result<Vec<Partition>, Error> {
 
 /// Like [`list`]. Also returns the error for a newest file that is gone.
 pub fn list_and_find_loss(directory: &Path) -> Result<(Vec<Partition>, Option<Error>), Error> {
-    let newest = counter::read(&directory.join(NEWEST));
+    let newest = counter::read(&directory.join(NEWEST)).unwrap_or(0);
     let partitions = list(directory)?;
     let is_lost = newest > partitions.last().map_or(0, |last| last.number);
     Ok((
@@ -189,12 +189,14 @@ impl Partition {
         counter::write(&self.companion(ROWS), rows)
     }
 
-    pub fn read_row_count(&self) -> u64 {
-        counter::read(&self.companion(ROWS))
+    /// `None` if the count is lost. Its file is made before the database, and deleted after it.
+    pub fn read_row_count(&self) -> Option<u64> {
+        counter::read(&self.companion(ROWS)).or_else(|| (!self.path.exists()).then_some(0))
     }
 
-    /// Fails if these streams of the file have fewer rows than were `committed`.
-    pub fn check_row_count(&self, committed: u64, streams: &[Stream]) -> Result<(), Error> {
+    /// Fails if these streams of the file have fewer rows than were `committed`, or if that is unknown.
+    pub fn check_row_count(&self, committed: Option<u64>, streams: &[Stream]) -> Result<(), Error> {
+        let committed = committed.ok_or_else(|| Error::LostCount(self.path.clone()))?;
         match committed.saturating_sub(Stream::total_rows(streams).unsigned_abs()) {
             0 => Ok(()),
             rows => Err(Error::LostRows {

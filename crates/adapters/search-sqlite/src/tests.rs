@@ -385,6 +385,34 @@ async fn rows_lost_with_the_log_are_named_until_they_are_read_again() {
 }
 
 #[tokio::test]
+async fn lost_row_count_is_named_until_the_writer_starts() {
+    let (running, _writer) = days(1, 2);
+    // As a kill leaves the files, without two of them.
+    let killed = tempfile::tempdir().unwrap();
+    for name in ["00000001.sqlite", "00000001.sqlite-shm", "newest"] {
+        fs::copy(running.path().join(name), killed.path().join(name)).unwrap();
+    }
+    let damage = async || search(killed.path()).await.unwrap().coverage.damage;
+    assert!(
+        damage().await[0]
+            .as_str()
+            .contains("its last records may be missing")
+    );
+    let mut writer = Writer::open(killed.path()).unwrap();
+    assert_eq!((writer.take_damage().len(), writer.position()), (1, None));
+    assert_eq!(damage().await.len(), 0);
+}
+
+#[test]
+fn new_or_expired_file_has_lost_no_row_count() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = partition::Partition::create(directory.path(), 1, &partition::State::default()).unwrap();
+    assert_eq!(file.read_row_count(), Some(0));
+    file.delete().unwrap();
+    assert_eq!(file.read_row_count(), Some(0));
+}
+
+#[tokio::test]
 async fn lost_newest_file_is_named_until_the_writer_starts() {
     let (directory, writer) = days(2, 1);
     drop(writer);

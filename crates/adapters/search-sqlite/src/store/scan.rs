@@ -36,7 +36,7 @@ pub type Summaries = Mutex<HashMap<Partition, Arc<Summary>>>;
 
 pub struct Summary {
     state: State,
-    committed_rows: u64,
+    committed_rows: Option<u64>,
     streams: Arc<Vec<Stream>>,
     /// Whether a later file existed, so that this one no longer changes.
     is_final: bool,
