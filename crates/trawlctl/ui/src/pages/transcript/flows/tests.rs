@@ -174,6 +174,17 @@ fn flows_beyond_those_in_memory_are_listed() {
 }
 
 #[test]
+fn transcript_of_an_alert_says_that_its_rule_is_missing() {
+    let (file, view) = read([Frame::udp(1, 53)]);
+    let address = "transcript?flow=53&id=7&message=query&time=1970-01-01T00:00:00Z";
+    let (_, page) = open(address, Some(&view), &file);
+    assert!(
+        page.contains("the rule could not be taken from the record"),
+        "{page}"
+    );
+}
+
+#[test]
 fn chooser_takes_a_port_and_lists_every_flow_with_it() {
     let (file, view) = read((1..=77).map(|client| Frame::udp(client, if client < 77 { 53 } else { 123 })));
     let open = |address: &str| open(address, Some(&view), &file);
