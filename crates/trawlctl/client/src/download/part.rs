@@ -166,7 +166,8 @@ impl PartFile {
         let mut part = TempPath::try_from_path(&self.path).map_err(fail)?;
         part.disable_cleanup(true);
         part.persist_noclobber(&self.output)
-            .map_err(|error| fail(error.into()))?;
+            .or_else(|_| rename_over_placeholder(&self.path, &self.output))
+            .map_err(fail)?;
         let directory = self
             .output
             .parent()
@@ -189,6 +190,12 @@ impl PartFile {
         // If this fails, the next run finds the wrong hash again.
         let _ = std::fs::remove_file(&self.path);
     }
+}
+
+/// For file systems without exclusive renames and hard links, such as exFAT over FUSE. An empty file reserves the name.
+fn rename_over_placeholder(from: &Path, to: &Path) -> io::Result<()> {
+    File::create_new(to)?;
+    std::fs::rename(from, to).inspect_err(|_| drop(std::fs::remove_file(to)))
 }
 
 fn not_resumable(path: &Path, problem: &str) -> Failure {
@@ -275,6 +282,16 @@ mod tests {
         assert!(part.publish().is_err());
         assert_eq!(std::fs::read(&output).expect("output"), b"precious");
         assert!(path.exists(), "what was fetched is kept");
+    }
+
+    #[test]
+    fn placeholder_becomes_the_file_or_is_removed() {
+        let (_dir, output, path) = place();
+        assert!(rename_over_placeholder(&path, &output).is_err());
+        assert!(!output.exists());
+        std::fs::write(&path, b"abc").expect("write");
+        rename_over_placeholder(&path, &output).expect("rename");
+        assert_eq!(std::fs::read(&output).expect("output"), b"abc");
     }
 
     #[test]
