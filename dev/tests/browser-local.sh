@@ -105,5 +105,6 @@ for subject; do
   run_tests investigation.test.js || status=$?
   [ "$subject" != machine ] || export_with_losses
   run_tests indicators.test.js || status=$?
+  run_tests hunt.test.js || status=$?
 done
 [ "$status" = 0 ]

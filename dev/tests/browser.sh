@@ -105,5 +105,6 @@ run_tests incident.test.js || status=$?
 ask_hostile_name
 SEARCHED=cluster run_tests investigation.test.js || status=$?
 play_indicators
-SEARCHED=cluster run_tests indicators.test.js
+SEARCHED=cluster run_tests indicators.test.js || status=$?
+SEARCHED=cluster run_tests hunt.test.js || status=$?
 [ "$status" = 0 ]

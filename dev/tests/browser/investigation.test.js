@@ -115,35 +115,6 @@ test("invalid input is named and kept", async (t) => {
   await looks(page, "invalid");
 });
 
-async function hunt(t, what, text) {
-  const page = await open(t, link);
-  await go(page, "Hunt");
-  await page.getByRole("radio", { name: what }).check();
-  await page.getByLabel("Indicators or rules").fill(text);
-  await looks(page, "hunt-form");
-  await page.getByRole("button", { name: "Hunt" }).click();
-  await section(page, "Covered").waitFor({ timeout: 60_000 });
-  return page;
-}
-
-test("a report's indicators are found, with what was searched, and lead to their records", async (t) => {
-  const page = await hunt(t, "Indicators", `The implant ${HASH} calls cdn-update[.]example, or else <b>absent.example</b>.`);
-  await see(section(page, "Covered"), /Searched [\d,]+ records for 3 indicators/);
-  assert.deepEqual((await section(page, "Hits").getByRole("rowheader").allInnerTexts()).sort(), ["cdn-update.example", HASH].sort());
-  await looks(page, "hunt");
-  await section(page, "Hits").getByRole("row", { name: HASH }).getByRole("link").first().click();
-  await see(page, "update.exe");
-});
-
-// On a sensor, the hit would become an alert.
-test("a new rule finds a stored request, which leads to its transcript", { skip: SEARCHED !== "file" }, async (t) => {
-  const page = await hunt(t, "Matches", 'alert http any any -> any any (msg:"<i>tool"; http.uri; content:"/update.exe"; sid:7;)');
-  await see(section(page, "Covered"), "ran 1 rule");
-  await looks(page, "hunt-rules");
-  await page.getByRole("link", { name: "Rule 7: <i>tool" }).first().click();
-  await see(page.locator(".turn.client"), "GET /update.exe");
-});
-
 test("the commands find the same, and their ID opens the page", async (t) => {
   assert.match(await trawlctl("alerts", "--by-rule", ...SEARCH), new RegExp(`${CHECK_IN}[^]*${NOISE}`));
   const { id } = JSON.parse(await trawlctl("alerts", "--rule", "1000110", "--limit", "1", "-o", "json", ...SEARCH));
