@@ -30,12 +30,39 @@ same_conversation() {
   done
 }
 
+# tcpdump_counts PROCESS: prints how many packets a running tcpdump has written, and how many the kernel has received for it.
+tcpdump_counts() {
+  local log=$S/logs/$1.log pid size
+  pid=$(pid_of "$1") && size=$(stat -c %s "$log") && kill -USR1 "$pid" || return
+  for _ in {1..600}; do
+    tail -c +$((size + 1)) "$log" | sed -nE 's/.* ([0-9]+) packets? captured, ([0-9]+) packets? received.*/\1 \2/p' | grep . && return
+    sleep 0.05
+  done
+  return 1
+}
+
+# drain_tcpdump PROCESS: waits until tcpdump has written the packets that have arrived so far. It gets them once a second,
+# and counts none as dropped that it leaves in the kernel's buffer.
+drain_tcpdump() {
+  local counts arrived written idle=0
+  counts=$(tcpdump_counts "$1") || return
+  arrived=${counts#* }
+  # The kernel also counts what came before the filter was set, so on a quiet link the two numbers may never meet.
+  while ((${counts% *} < arrived && idle < 10)); do
+    written=${counts% *}
+    sleep 0.25
+    counts=$(tcpdump_counts "$1") || return
+    idle=$((${counts% *} == written ? idle + 1 : 0))
+  done
+}
+
 # stop_reference PROCESS: stops a tcpdump, and fails if it has lost packets.
 stop_reference() {
   local lost
+  ! alive "$1" || drain_tcpdump "$1" || die "the reference may not be whole: $1 does not report its packets"
   stop_process "$1"
   lost=$(sed -n 's/^\([0-9]*\) packets dropped by kernel/\1/p' "$S/logs/$1.log")
-  [ "$lost" = 0 ] || die "the reference is not whole: tcpdump at the sender lost ${lost:-an unknown number of} packets"
+  [ "$lost" = 0 ] || die "the reference is not whole: $1 lost ${lost:-an unknown number of} packets"
 }
 
 # holds_upload CAPTURE: fails unless it has the whole of office_upload, whose handshake is older than the alert.

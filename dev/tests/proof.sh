@@ -17,7 +17,7 @@ FILTER="host $DESK and host $FILES and tcp port $PORT"
 S=$(mktemp -d)
 cleanup() {
   local program
-  for program in sender wire; do stop_process "$program"; done
+  for program in sender wire last; do stop_process "$program"; done
   office_down "$PEER"
   ip link delete "$PEER" 2>/dev/null || true
   [ ! -e "/run/netns/$NODE" ] || ip netns delete "$NODE"
@@ -27,7 +27,6 @@ trap cleanup EXIT
 [ ! -e "/run/netns/$(office_ns switch)" ] || die "the office of a demo is open: close it with 'dev/demo cluster --down'"
 
 record() { spawn "$1" nsenter --net="/run/netns/$2" tcpdump -i "$3" -B 16384 -s 4096 -U -w "$S/$1.pcap" "${@:4}"; }
-lost() { sed -n 's/^\([0-9]*\) packets dropped by kernel/\1/p' "$S/logs/$1.log"; }
 
 one_conversation() {
   ip netns add "$NODE"
@@ -41,10 +40,17 @@ one_conversation() {
   head -c 1048576 /dev/urandom >"$S/file"
   sleep 1
   succeeds "a file crosses the office whole" office_transfer "$S/file" $PORT
-  sleep 1
   succeeds "all kinds of noise reach the sensor's NIC" wait_for $((2 * NOISE_ROUND)) "the noise" wire holds_noise "$S/wire.pcap"
-  stop_process wire; stop_process sender
-  equal "neither end lost a packet" "$(lost wire) $(lost sender)" "0 0"
+  succeeds "the wire lost no packet" stop_reference wire
+  succeeds "the sender lost no packet" stop_reference sender
+}
+
+last_packet() {
+  record last "$(office_ns desk)" eth0 'udp port 9'
+  wait_for 10 "tcpdump at the desk" last grep -q listening "$S/logs/last.log"
+  in_office desk bash -c "echo last >/dev/udp/$FILES/9"
+  stop_reference last
+  equal "a reference has the packet that came just before its end" "$(count_frames "$S/last.pcap")" 1
 }
 
 proof_of() { same_conversation "$S/sender.pcap" "$S/$1" "$FILTER" "$DESK"; }
@@ -104,6 +110,7 @@ images() {
 }
 
 one_conversation
+last_packet
 the_proof
 after_work
 quiet_steps
