@@ -109,11 +109,10 @@ impl Listing {
                 let message = rule.message.as_deref().unwrap_or_default();
                 format!("rule {} severity {} {message:?}", rule.rule_id, rule.severity)
             });
-            // The archive does not store why a flow has no packets. Only an export finds that out.
             let mark = if self.with_packets.contains(&alert.id) {
                 ""
             } else {
-                "  (packets missing or never recorded)"
+                "  (packets missing)"
             };
             format!(
                 "{}  {:.6}  {flow}  {}{mark}",

@@ -248,8 +248,7 @@ fn export_names_missing_packets_and_damage() {
     running.terminate();
     let listed = machine.export("--since 1h --list", 0, "");
     let lines = Vec::from_iter(listed.lines().take(2));
-    let mark = "(packets missing or never recorded)";
-    assert!(!lines[0].ends_with(mark) && lines[1].ends_with(mark));
+    assert!(!lines[0].ends_with("(packets missing)") && lines[1].ends_with("(packets missing)"));
 
     // The first block has two pages.
     let archive = machine.path(NEAR).join(".state/archive");
