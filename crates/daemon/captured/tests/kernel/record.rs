@@ -115,7 +115,7 @@ async fn closing_comment_names_an_outage_of_the_link() {
         let child = Recording::start(&host, &["--duration", "1h", "-o", "f"]);
         let size = || std::fs::metadata(host.path("f")).map_or(0, |file| file.len());
         let far = host.sender(FAR);
-        trawl_fixtures::wait::blocking::until_true("the file has packets", || {
+        blocking::until_true("the file has packets", || {
             far.send(&frame(1, 53, 1400)).unwrap();
             size() > 1400
         });

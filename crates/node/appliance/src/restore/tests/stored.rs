@@ -31,7 +31,7 @@ fn every_file_returns_with_its_content_mode_owner_and_time() {
         let sensor = sensor("new");
         let root = sensor.path();
         let backup = for_owner_of(root, &fs::read(stored::path(fixture)).unwrap());
-        let stage_key = |key: &[u8], credential: &Path| crate::files::write(credential, 0o600, key);
+        let stage_key = |key: &[u8], credential: &Path| files::write(credential, 0o600, key);
         let staged = crate::restore::stage(root, &backup[..], true, stage_key);
         assert_eq!(staged.unwrap(), files);
         assert!(boot(root));
