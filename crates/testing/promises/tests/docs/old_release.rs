@@ -1,14 +1,11 @@
-//! The examples of the last release's manual, which keep working unless the changelog has a step for them.
+//! The examples of the last release's manual, which must keep working.
 
 use std::path::PathBuf;
 use std::{env, fs};
 
 use crate::manual::{self, Example, examples_of};
 
-/// A text in examples that no longer work, and words of its upgrade step.
-const BROKEN: &[(&str, &str)] = &[];
-
-/// None unless `TRAWL_OLD_RELEASE` names a checkout of that release.
+/// Empty unless `TRAWL_OLD_RELEASE` names a checkout of that release.
 pub fn examples() -> Vec<Example> {
     let Some(root) = env::var_os("TRAWL_OLD_RELEASE").map(PathBuf::from) else {
         return vec![];
@@ -27,21 +24,9 @@ pub fn examples() -> Vec<Example> {
     }
     for sample in manual::files(&root.join("deploy/samples")) {
         let text = fs::read_to_string(&sample).expect("a sample");
-        if sample.extension().is_some_and(|extension| extension == "yaml") {
+        if text.contains("apiVersion: trawl.cloud/") {
             examples.push(Example::new(&sample.to_string_lossy(), "yaml", &text));
         }
     }
-    examples.retain(|example| !BROKEN.iter().any(|(text, _)| example.text.contains(text)));
     examples
-}
-
-#[test]
-fn every_broken_example_has_an_upgrade_step() {
-    let changelog = crate::read("CHANGELOG.md");
-    let steps = changelog
-        .split("\n### ")
-        .find(|section| section.starts_with("Upgrade steps"));
-    for (text, step) in BROKEN {
-        assert!(steps.unwrap().contains(step), "{text}");
-    }
 }
