@@ -95,8 +95,15 @@ fn log_is_continued_at_the_stored_cursor() {
         let mut cursors = read_json(&root, ".state/cursor.json");
         let read: Vec<trawl_tail::Cursor> = serde_json::from_value(cursors.clone()).unwrap();
         assert_whole(&json!(read), &cursors);
-        // A copy has another inode. The cursors of rotated files come first.
-        cursors[read.len() - 1]["inode"] = json!(log.metadata().unwrap().ino());
+        // A copy has another inode.
+        for (cursor, name) in cursors
+            .as_array_mut()
+            .unwrap()
+            .iter_mut()
+            .zip(["eve.json", "eve.json.1"])
+        {
+            cursor["inode"] = json!(root.path().join(name).metadata().unwrap().ino());
+        }
         fs::write(directory.cursor_file(), cursors.to_string()).unwrap();
         let text = fs::read_to_string(&log).unwrap();
         let new = text
