@@ -93,3 +93,39 @@ fn cut_state_file_is_a_problem() {
     node.restart();
     assert!(node.has(1) && node.problem().contains("archive.json"));
 }
+
+#[test]
+fn plain_resume_file_of_0_4_0_outlives_the_first_encrypted_flow() {
+    for is_key_late in [false, true] {
+        let mut node = Node::new();
+        let (directory, key_file) = (node.settings.directory.clone(), node.root.path().join("key"));
+        fs::create_dir(&directory).unwrap();
+        let mut names =
+            trawl_fixtures::stored::files(&trawl_fixtures::stored::path("0.4.0/archive")).into_iter();
+        let name = names
+            .find(|name| Path::new(name).extension() == Some("resume".as_ref()))
+            .unwrap();
+        fs::copy(
+            trawl_fixtures::stored::path("0.4.0/archive").join(&name),
+            directory.join(&name),
+        )
+        .unwrap();
+        let tap =
+            TapKey(u64::from_str_radix(Path::new(&name).file_stem().unwrap().to_str().unwrap(), 16).unwrap());
+        if is_key_late {
+            node.settings.key = ArchiveKey::new(key_file, true);
+            node.settings.key.reload();
+        }
+        node.restart();
+        let state = node.archive.resume_state(tap).unwrap();
+        assert!(!state.is_empty());
+        node.store(SEVERE, 1..2, 300);
+        node.pass(Duration::ZERO);
+        assert_eq!(node.status().problem, None);
+        node.restart();
+        assert_eq!(
+            (node.archive.resume_state(tap), node.status().problem),
+            (Some(state), None)
+        );
+    }
+}

@@ -20,6 +20,8 @@ const MAX_AGE: Duration = Duration::from_secs(24 * 3600);
 
 impl Writer {
     /// A file that is damaged or has another key is ignored until it is replaced or old. Its flows then show no end.
+    ///
+    /// A file without encryption is written again as soon as there is a key, because it is not read beside encrypted flows.
     pub(super) fn load_resume_states(&self) -> io::Result<()> {
         for entry in fs::read_dir(&self.archive.settings.directory)? {
             let path = entry?.path();
@@ -32,10 +34,14 @@ impl Writer {
             else {
                 continue;
             };
+            if let Some(known) = self.archive.state.lock().resume_states.get_mut(&tap) {
+                known.is_due = true;
+                continue;
+            }
             let age = || path.metadata().ok()?.modified().ok()?.elapsed().ok();
-            let Some(bytes) = self
+            let Some((bytes, is_due)) = self
                 .read_resume_file(tap, &path)
-                .or_else(|| (age() > Some(MAX_AGE)).then(Vec::new))
+                .or_else(|| (age() > Some(MAX_AGE)).then(|| (Vec::new(), true)))
             else {
                 tracing::warn!(file = %path.display(), "cannot read which flows were open; they are not followed further");
                 let mut state = self.archive.state.lock();
@@ -44,7 +50,7 @@ impl Writer {
             };
             let state = ResumeState {
                 is_new: false,
-                is_due: bytes.is_empty(),
+                is_due: is_due || bytes.is_empty(),
                 ..ResumeState::new(bytes)
             };
             let mut all = self.archive.state.lock();
@@ -54,7 +60,8 @@ impl Writer {
         Ok(())
     }
 
-    fn read_resume_file(&self, tap: TapKey, path: &Path) -> Option<Vec<u8>> {
+    /// Returns its content, and whether to write it again.
+    fn read_resume_file(&self, tap: TapKey, path: &Path) -> Option<(Vec<u8>, bool)> {
         let read = |key: Option<&EncryptionKey>| {
             let file = EnvelopeFile::new(File::open(path).ok()?, tap.0, key);
             Some(
@@ -69,8 +76,8 @@ impl Writer {
                 .is_empty()
         };
         let keys = self.archive.settings.key.for_reading();
-        let encrypted = keys.iter().find_map(|key| read(Some(key)));
-        encrypted.or_else(|| read(None).filter(|_| may_be_plain()))
+        let encrypted = keys.iter().find_map(|key| Some((read(Some(key))?, false)));
+        encrypted.or_else(|| Some((read(None).filter(|_| may_be_plain())?, !keys.is_empty())))
     }
 
     /// Writes the states that are due, and deletes the empty and the old ones.
