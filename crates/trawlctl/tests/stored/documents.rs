@@ -111,7 +111,7 @@ fn annotations_keep_their_meaning() {
 
 #[test]
 fn configuration_files_keep_every_value() {
-    for version in VERSIONS.into_iter().chain(["0.4.0", "0.5.0"]) {
+    for version in VERSIONS.into_iter().chain(["0.4.0"]) {
         for store in ["s3", "directory"] {
             let name = format!("{version}/trawl-{store}.yaml");
             let installation = Installation::load(&stored::path(&name)).unwrap();

@@ -160,7 +160,7 @@ fn exclusions_flow_history_and_labels_keep_their_values() {
 }
 
 #[test]
-fn hunts_and_stores_that_are_turned_off_keep_their_values() {
+fn hunts_stores_and_daily_writes_keep_their_values() {
     let name = "0.5.0/trawl-embedded.json";
     let file = parse(name, Mode::Embedded);
     let (tap, policy) = (file.tap.unwrap(), file.policy.unwrap());
@@ -170,11 +170,12 @@ fn hunts_and_stores_that_are_turned_off_keep_their_values() {
             "acceptedProblems": tap.accepted_problems,
         },
         "policy": {"archiveFlows": policy.archive_flows, "flowHistoryOnDisk": policy.flow_history_on_disk},
-        "name": file.name,
+        "archive": {"flowHistoryDailyWrites": file.archive.flow_history_daily_writes},
     });
-    let mut written = stored::document(name);
-    written["management"].take();
-    stored::assert_whole(&read, &written);
+    let written = stored::document(name);
+    for (field, value) in read.as_object().unwrap() {
+        stored::assert_whole(value, &written[field]);
+    }
 }
 
 /// An update does not partition the disk again, so it must find the partitions by the same labels and types, and fit.

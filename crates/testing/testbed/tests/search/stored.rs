@@ -36,8 +36,7 @@ async fn fill(process: &VictoriaLogs, version: &str) {
     let http = http.build().unwrap();
     for mut row in stored::documents(&stored::text(&format!("{version}/search-rows.jsonl"))) {
         let fields = row.as_object_mut().unwrap();
-        fields.remove("_stream_id");
-        let stream = fields.remove("_stream").unwrap();
+        let [stream, _] = ["_stream", "_stream_id"].map(|name| fields.remove(name).unwrap());
         let pairs = stream.as_str().unwrap().trim_start_matches('{').split(',');
         let names = Vec::from_iter(pairs.map(|pair| pair.split_once('=').unwrap().0)).join(",");
         let url = format!("{}/insert/jsonline?_stream_fields={names}", process.url());
