@@ -136,6 +136,9 @@ fn request(rules: &Rules, kind: Kind, object: Value) -> Request {
     } else {
         "lint".to_owned()
     };
+    // There is no clock here, so the request is made at the earliest time that its startTime allows.
+    let start = object["spec"]["startTime"].as_str();
+    let now = start.and_then(|text| text.parse().ok());
     Request {
         kind,
         operation: Operation::Create,
@@ -149,7 +152,7 @@ fn request(rules: &Rules, kind: Kind, object: Value) -> Request {
             username,
             groups: Vec::new(),
         },
-        now: Timestamp::UNIX_EPOCH,
+        now: now.unwrap_or(Timestamp::UNIX_EPOCH),
         tap: TapReference::Unknown,
         has_required_permission: true,
     }
