@@ -156,6 +156,21 @@ fn url_is_whole_between_quotes_and_before_punctuation() {
 }
 
 #[test]
+fn quoted_list_that_begins_with_a_url_keeps_its_other_indicators() {
+    for (text, other) in [
+        ("See \"http://a.example/p,192.0.2.1\".", "192.0.2.1"),
+        ("See \"a.example/p,b.example/q\".", "http://b.example/q"),
+    ] {
+        let indicators = read(text).0;
+        assert!(indicators.split(' ').any(|found| found == other), "{indicators}");
+        assert!(
+            indicators.split(' ').any(|found| found == "http://a.example/p"),
+            "{indicators}"
+        );
+    }
+}
+
+#[test]
 fn url_that_may_be_cut_is_named() {
     for rest in [",q", "(1)/q", ")q", "'s", ",-,q", ",,q"] {
         for text in [

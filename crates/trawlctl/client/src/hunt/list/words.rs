@@ -150,7 +150,9 @@ fn quoted_url(text: &str, before: char) -> Option<&str> {
             || (c == '\'' && c == before && !text[at + 1..].starts_with(char::is_alphanumeric))
     };
     let (url, rest) = text.split_at(text.char_indices().find(is_end).map_or(text.len(), |(at, _)| at));
-    let is_alone = !rest.starts_with(char::is_whitespace) && !url[first_word(url).len()..].contains("://");
+    let more = &url[first_word(url).len()..];
+    let is_alone =
+        !rest.starts_with(char::is_whitespace) && !more.contains("://") && !more.split(',').any(is_indicator);
     (is_alone && url.len() <= MAX_WORD_BYTES).then(|| url.trim_end_matches(','))
 }
 
