@@ -130,9 +130,9 @@ pub fn refuse_flags(args: &ImportArgs) -> Result<(), Failure> {
     match args.is_given() {
         false => Ok(()),
         true => Err(Failure::usage(
-            "--rules, --home-net, --external-net, --suricata and --suricata-config apply only to a capture file",
+            "--rules, --home-net, --external-net, --suricata and --suricata-config apply only to a capture whose records are searched",
         )
-        .hint("leave them out; --rule selects the alerts of a rule")),
+        .hint("name the capture with --file, as in capture follow ID --file FILE, or leave them out; --rule selects the alerts of a rule")),
     }
 }
 

@@ -1,5 +1,6 @@
 //! Finds the captures and logs that a path names. Their content decides what they are.
 
+use std::fmt::Display;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -64,6 +65,11 @@ pub fn is_stream(path: &Path) -> bool {
     path == Path::new("-") || !(path.is_file() || path.is_dir())
 }
 
+/// The failure of an import that has found nothing.
+pub fn nothing_found(name: impl Display, cause: &str) -> Failure {
+    Failure::new(visible(&format!("{name} has no packets and no records: {cause}")))
+}
+
 /// Reads no pipe.
 fn kind_of_file(path: &Path) -> Option<Kind> {
     let content = path.is_file().then(|| Content::of_path(String::new(), path))?;
@@ -95,6 +101,7 @@ impl Inputs {
                 (inputs.captures, inputs.logs, inputs.is_handover) =
                     (captures, Vec::from_iter(records), true);
             }
+            Kind::Other if content.size == 0 => return Err(nothing_found(path.display(), "it is empty")),
             // The first record of a log may come late, and the import of a log names the first line that is wrong.
             Kind::Log | Kind::Other => inputs.logs.push(content),
         }

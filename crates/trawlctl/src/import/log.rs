@@ -6,7 +6,6 @@ use std::io::{self, BufRead, Read};
 use jiff::Timestamp;
 use trawl_client::Failure;
 use trawl_client::progress::Meter;
-use trawl_client::search::describe::visible;
 use trawl_client::search::files::{FROM_LOG, TAP};
 use trawl_client::text_file::{self, Line};
 use trawl_events::{Format, Normalized, Normalizer, Observation, Origin, Rejection, Retained};
@@ -94,9 +93,7 @@ pub fn import_all(inputs: &Inputs, database: &mut Database) -> Result<(), Failur
         } else {
             warnings.join("; ")
         };
-        return Err(
-            Failure::new(visible(&format!("{name} has no packets and no records: {cause}"))).hint(advice),
-        );
+        return Err(super::inputs::nothing_found(name, &cause).hint(advice));
     }
     database.report.warnings.extend(warnings);
     if !inputs.logs.is_empty() && !inputs.is_handover {

@@ -458,6 +458,8 @@ async fn file_without_records_is_an_error_that_names_the_cause() {
     for (line, code, cause) in [
         ("--file missing", 2, "cannot read missing: No such file"),
         ("--file empty", 1, "it is empty"),
+        ("--file empty --rules a.rules", 1, "it is empty"),
+        ("--rules a.rules", 2, "capture follow ID --file FILE"),
         ("--file x.pcapng", 1, "has no packets"),
         ("--file a.rules", 1, "not one JSON object"),
         ("--file indented", 1, "jq -c"),
