@@ -480,9 +480,9 @@ fn file(fields: &mut Vec<Field>, view: &View) {
 }
 
 fn losses(fields: &mut Vec<Field>, view: &View) {
-    let balance = view.claim.as_ref().map(|claim| &claim.manifest.loss_balance);
-    match balance {
-        Some(Some(balance)) => balanced(fields, balance),
+    let manifest = view.claim.as_ref().map(|claim| &claim.manifest);
+    match manifest.map(|manifest| manifest.loss_balance.zip(manifest.lost_in_history())) {
+        Some(Some((balance, lost))) => balanced(fields, &balance, lost),
         Some(None) => field(fields, "Losses", "not reported: the capture did not end normally"),
         None if view.statistics.is_empty() => field(fields, "Losses", "not in the file"),
         None => {
@@ -494,18 +494,21 @@ fn losses(fields: &mut Vec<Field>, view: &View) {
     }
 }
 
-fn balanced(fields: &mut Vec<Field>, b: &LossBalance) {
+fn balanced(fields: &mut Vec<Field>, b: &LossBalance, lost_in_history: u64) {
+    let left_out = match b.lost_history - lost_in_history {
+        0 => String::new(),
+        packets => format!(" + left out on purpose {packets}"),
+    };
     let measured = |count: Option<u64>| or_dash(count).replace('-', "not measured");
     let duplicates = b.duplicates.map(|n| format!(", duplicates dropped {n}"));
     field(
         fields,
         "Losses",
         format!(
-            "seen {} = matched {} + filtered {} + lost in history {}; written {}{}",
+            "seen {} = matched {} + filtered {} + lost in history {lost_in_history}{left_out}; written {}{}",
             b.seen,
             b.matched,
             b.filtered,
-            b.lost_history,
             b.written,
             duplicates.unwrap_or_default()
         ),
@@ -551,6 +554,19 @@ mod tests {
             "trawl trigger SuricataAlert at 1970-01-01T00:00:07Z, seen at 1970-01-01T00:00:09Z",
         ]);
         assert_eq!(view.trigger_ns(), Some(7_000_000_000));
+    }
+
+    #[test]
+    fn packets_that_the_history_left_out_are_not_lost() {
+        let mut balance = trawl_fixtures::capture::manifest("ns", "x", "uid", &[])
+            .loss_balance
+            .unwrap();
+        balance.lost_history = 9;
+        for (lost, words) in [(2, "history 2 + left out on purpose 7;"), (9, "history 9;")] {
+            let mut fields = Vec::new();
+            balanced(&mut fields, &balance, lost);
+            assert!(format!("{fields:?}").contains(words), "{fields:?}");
+        }
     }
 
     #[test]
