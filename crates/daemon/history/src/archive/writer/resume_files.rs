@@ -35,13 +35,14 @@ impl Writer {
                 continue;
             };
             if let Some(known) = self.archive.state.lock().resume_states.get_mut(&tap) {
-                known.is_due = true;
+                // A new state is written after the parts that it continues.
+                known.is_due |= !known.is_new;
                 continue;
             }
             let age = || path.metadata().ok()?.modified().ok()?.elapsed().ok();
             let Some((bytes, is_due)) = self
                 .read_resume_file(tap, &path)
-                .or_else(|| (age() > Some(MAX_AGE)).then(|| (Vec::new(), true)))
+                .or_else(|| (age() > Some(MAX_AGE)).then(|| (Vec::new(), false)))
             else {
                 tracing::warn!(file = %path.display(), "cannot read which flows were open; they are not followed further");
                 let mut state = self.archive.state.lock();
