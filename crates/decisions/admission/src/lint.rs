@@ -42,7 +42,7 @@ const METADATA: [&str; 15] = [
     "uid",
 ];
 
-/// Validates a document as if it were created now, with all privileges that its kind may need. Documents of other API
+/// Validates a document as if it were created at its `startTime`, if it has one, with all privileges that its kind may need. Documents of other API
 /// groups are skipped.
 #[must_use]
 pub fn document(rules: &Rules, document: &Value) -> Report {

@@ -204,3 +204,10 @@ fn a_status_in_a_manifest_is_a_warning() {
     assert_eq!(report.problems, vec![]);
     assert!(report.warnings.iter().any(|w| w.starts_with("status: ")));
 }
+
+#[test]
+fn capture_of_a_past_period_is_sound() {
+    let mut object = sample("capturejob-manual");
+    object["spec"]["startTime"] = "2026-03-01T12:00:00Z".into();
+    assert_eq!(document(&rules(), &object).problems, vec![]);
+}
