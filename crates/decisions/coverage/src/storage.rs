@@ -33,6 +33,14 @@ pub fn excluded_share(tested: u64, excluded: u64, undecoded: u64) -> String {
     }
 }
 
+/// Describes the packets that the kernel has cut.
+pub fn cut_in_kernel(packets: u64) -> String {
+    format!(
+        "{} of bulk that nothing wants, in the kernel",
+        trawl_text::counted(packets, "packet")
+    )
+}
+
 pub fn of_archive(archive: &FlowArchive) -> Vec<Problem> {
     let unknown = archive
         .events

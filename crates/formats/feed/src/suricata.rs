@@ -61,16 +61,16 @@ pub fn settings(program: &OsString, arguments: &[OsString]) -> io::Result<BTreeM
 ///
 /// # Errors
 /// The file cannot be written.
-pub fn include(path: &Path, settings: &str) -> io::Result<OsString> {
+pub fn write_include(path: &Path, settings: &str) -> io::Result<OsString> {
     fs::write(path, format!("{YAML_HEADER}{settings}\n"))?;
     fs::set_permissions(path, Permissions::from_mode(0o644))?;
     Ok(OsString::from_iter([OsStr::new("--include="), path.as_os_str()]))
 }
 
-/// The settings that Suricata must [`include`] beside [`private_log_arguments`]. Suricata 8 demands that the types of a log
+/// The settings that Suricata must include beside [`private_log_arguments`]. Suricata 8 demands that the types of a log
 /// are a sequence, which `--set` cannot declare.
 #[must_use]
-pub fn private_log_include() -> String {
+pub fn private_log_settings() -> String {
     format!("{OUTPUT}.eve-log.types: []")
 }
 

@@ -131,7 +131,7 @@ pub struct ManagedArgs {
     /// Fetches rules with suricata-update every six hours [default: its own sources, or else ET Open]
     #[arg(long, value_name = "URL", value_parser = url)]
     pub fetch_rules: Option<Option<String>>,
-    /// A network of this site, for HOME_NET; may be repeated [default: the private networks]
+    /// A network of this site, for HOME_NET; may be repeated [default: the private networks and global IPv6]
     #[arg(long, value_name = "CIDR", value_delimiter = ',', value_parser = network, requires = "directory")]
     pub home_net: Vec<IpNet>,
     /// The memory that Suricata's caps are made for, such as 4Gi [default: half of the machine's, from 1Gi to 8Gi]
@@ -166,7 +166,7 @@ pub struct SetupArgs {
     /// The interface receives only mirrored traffic, so Trawl takes all its frames. Refused if the machine uses it
     #[arg(long)]
     pub mirror: bool,
-    /// A network of this site, for HOME_NET; may be repeated [default: the private networks, and without --mirror this machine's networks]
+    /// A network of this site, for HOME_NET; may be repeated [default: the private networks, global IPv6, and without --mirror this machine's networks]
     #[arg(long, value_name = "CIDR", value_delimiter = ',', value_parser = network)]
     pub home_net: Vec<IpNet>,
     /// Copies this file of rules, and fetches none unless --fetch-rules is given too

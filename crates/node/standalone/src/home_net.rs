@@ -21,7 +21,7 @@ pub fn complete(feed: &mut FeedArgs) -> anyhow::Result<Option<NamedTempFile>> {
     });
     let write = || {
         let file = tempfile::Builder::new().prefix("trawl-networks-").tempfile()?;
-        let include = suricata::include(file.path(), &network_variables(&[], &[], &own))?;
+        let include = suricata::write_include(file.path(), &network_variables(&[], &[], &own))?;
         std::io::Result::Ok((file, include))
     };
     let (file, include) =

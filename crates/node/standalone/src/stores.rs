@@ -9,10 +9,9 @@ use jiff::Timestamp;
 use rustix::process::geteuid;
 use serde::Serialize;
 use trawl_control::{ArchiveStatus, AttachmentStatus, Client, DEFAULT_SOCKET, ExclusionStatus};
-use trawl_coverage::storage::excluded_share;
+use trawl_coverage::storage::{cut_in_kernel, excluded_share};
 use trawl_disk::{CaptureRoom, StoredCaptures, describe_expected_reach};
 use trawl_local::SERVICE_OUTPUTS;
-use trawl_text::counted;
 
 use crate::captured::find_attachment;
 use crate::directory::ArchiveSource;
@@ -71,12 +70,9 @@ impl Stores {
             let share = excluded_share(own.tested_packets, own.excluded_packets, own.undecoded_packets);
             format!("not recorded: {share}")
         });
-        let cut = self.packets_cut_in_kernel.map(|packets| {
-            format!(
-                "cut: {} of bulk that nothing wants, in the kernel",
-                counted(packets, "packet")
-            )
-        });
+        let cut = self
+            .packets_cut_in_kernel
+            .map(|packets| format!("cut: {}", cut_in_kernel(packets)));
         let reaches = all.into_iter().filter_map(|(name, reach)| {
             let reach = reach.as_ref()?;
             let lost = reach

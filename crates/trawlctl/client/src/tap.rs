@@ -155,7 +155,12 @@ fn report(description: &mut Description, target: &TargetStatus, platform: Platfo
         .time("Last packet", &target.last_packet_time)
         .field("Packets", target.packets_observed)
         .field("Kernel drops", not_measured(target.kernel_drops))
-        .optional("Cut", target.packets_cut_in_kernel.map(cut_in_kernel))
+        .optional(
+            "Cut",
+            target
+                .packets_cut_in_kernel
+                .map(|packets| storage::cut_in_kernel(packets.unsigned_abs())),
+        )
         .field("Bytes", not_measured(target.bytes_observed))
         .optional("Not recorded", target.exclusion.as_ref().map(excluded_share))
         .field("Duplication", target.duplication)
@@ -208,13 +213,6 @@ fn never_record(text: &str) -> String {
     let line = trawl_filter::Exclusion::on_one_line(text);
     let ambiguity = trawl_filter::Ambiguity::of(text).map(|ambiguity| format!(" ({ambiguity})"));
     format!("{}{}", line.trim(), ambiguity.unwrap_or_default())
-}
-
-fn cut_in_kernel(packets: i64) -> String {
-    format!(
-        "{} of bulk that nothing wants, in the kernel",
-        counted(packets, "packet")
-    )
 }
 
 fn excluded_share(exclusion: &trawl_api::TargetExclusion) -> String {

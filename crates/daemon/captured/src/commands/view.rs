@@ -209,7 +209,8 @@ fn write_row(text: &mut String, row: &Row) {
     if let Some(cut) = s.counters.cut_in_kernel {
         let _ = writeln!(
             text,
-            "  cut       {cut} packets of bulk that nothing wants, in the kernel"
+            "  cut       {} of bulk that nothing wants, in the kernel",
+            trawl_text::counted(cut, "packet")
         );
     }
     if let Some(traffic) = s.traffic.filter(|t| t.duplicates > 0 || t.erspan > 0) {

@@ -13,7 +13,7 @@ const HEAD: &str = "\
 # Conditions and reasons
 
 Every status has conditions. A condition is current when its `observedGeneration` equals `metadata.generation` of the object.
-A missing or older condition is stale: neither true nor false. `lastTransitionTime` follows `status` and clock corrections.
+A missing or older condition is stale: neither true nor false. `lastTransitionTime` changes with `status`, or when it lies in the future.
 All lists on this page are closed, and a value never changes its meaning.
 
 The commands below run on your machine, in the namespace of the installation:

@@ -90,7 +90,7 @@ impl Launch {
         message!("Suricata logs to {}", path.display());
         let (logs, directory) = (log.path(), std::path::absolute(directory)?);
         let file = directory.join("private-log.yaml");
-        let include = suricata::include(&file, &suricata::private_log_include());
+        let include = suricata::write_include(&file, &suricata::private_log_settings());
         self.command
             .arg(include.with_context(|| format!("cannot write {}", file.display()))?);
         self.command.arg("-l").arg(&logs).args([

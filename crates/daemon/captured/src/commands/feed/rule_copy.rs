@@ -41,7 +41,7 @@ impl RuleCopy {
         fs::set_permissions(&path, Permissions::from_mode(0o750))?;
         // Not with --set, which a reload of the rules forgets.
         let rules = serde_json::json!(path.join(RULES));
-        let argument = suricata::include(&path.join(SETTINGS), &format!("default-rule-path: {rules}"))?;
+        let argument = suricata::write_include(&path.join(SETTINGS), &format!("default-rule-path: {rules}"))?;
         let mut new = Self {
             source: source.into(),
             directory,
