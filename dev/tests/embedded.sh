@@ -429,7 +429,7 @@ test_upgrade() {
   system=$(old_system)
   power_off $AGENT; power_off "$SENSOR"
   rm -rf --one-file-system "${S:?}/$SENSOR/var"
-  sensor_configuration '.history.size = "0"' | configure_container "$SENSOR"
+  sensor_configuration '.history.size = "0" | .policy += {archiveFlows: true, flowHistoryOnDisk: true}' | configure_container "$SENSOR"
   first_boot "$SENSOR" "$system" "$MIRROR"
   wait_for 600 "the tap and the policy of 0.4.0" "$SENSOR" is_detecting 0
   wait_for 120 "the sensor to deliver to the search engine" "$SENSOR" is_delivering
