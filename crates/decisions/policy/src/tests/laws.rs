@@ -171,7 +171,7 @@ proptest! {
         let mut engine = engine(ON_ALERTS, json!({"capture": {"filterTemplate": template}}));
         let created = run(&mut engine, parse(&alert_line(0, values)).as_slice(), 0);
         let is_udp = protocol.eq_ignore_ascii_case("udp") || protocol == "17";
-        prop_assert_eq!(created.len() == 1, suffix.is_empty() && (1..3).contains(&port) && (is_udp || protocol == "TCP"));
+        prop_assert_eq!(created.len() == 1, suffix.is_empty() && port < 3 && (is_udp || protocol == "TCP"));
         for filter in created.iter().map(|job| trawl_filter::compile(job.spec.filter.as_ref().unwrap()).unwrap()) {
             for (sender, target) in (0..9).map(|n| (n / 3, n % 3)) {
                 let (mut frame, source) = (Vec::new(), Ipv4Addr::new(10, 0, 0, sender).octets());
