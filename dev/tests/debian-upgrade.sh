@@ -63,12 +63,14 @@ old_data() {
   succeeds "a search finds the old alert" eventually 30 lists_alert "$OLD_ALERT"
   succeeds "its flow is exported" export_to exported --for "$OLD_ALERT"
   equal "with its packet" "$(payloads "exported/alert-$OLD_ALERT.pcapng" "-$SERVICE")" "alert-$SERVICE"
-  equal "and the statement that it had no key" "$(on_machine cat "exported/alert-$OLD_ALERT.pcapng.manifest.json" | jq .unauthenticated)" true
+  equal "and the statement that it had no key" "$(on_machine cat "exported/alert-$OLD_ALERT.pcapng.manifest.json" | jq -r .archive.authentication)" NotAuthenticated
   succeeds "a period before the upgrade is exported" export_to period --filter 'port 5556' --since 1h
   equal "with a flow that raised no alert" "$(payloads "$(on_machine find period -name '*.pcapng')" -flows)" before-flows
 }
 
 new_data() {
+  # The pre-trigger time of 5 s would reach the history that has no key.
+  sleep 6
   alert_becomes_capture "after the upgrade" "$SERVICE" "$SERVICE_OUTPUT"
   equal "the old alert is not captured again" "$(on_machine find "$SERVICE_OUTPUT" -name 'auto-*.pcapng' | wc -l)" 2
   succeeds "the archive has the alerts of both versions" eventually 30 has_archived 2
