@@ -30,7 +30,7 @@ PACKAGES_switch=(openssh-client python3-paramiko python3-pip)
 PACKAGES_nix=(busybox-static debian-archive-keyring git nix-bin perl python3 umoci)
 PACKAGES_browser=(chromium fonts-dejavu-core fonts-liberation)
 # What the container of the Debian packages runs, and their linter.
-PACKAGES_debian=(ethtool git lintian logrotate man-db suricata swtpm systemd tcpdump tpm2-tools libtss2-tcti-swtpm0)
+PACKAGES_debian=(ethtool git lintian logrotate man-db suricata suricata-update swtpm systemd tcpdump tpm2-tools libtss2-tcti-swtpm0)
 PACKAGES_lint=(git shellcheck)
 PACKAGES_release=(@base @build git skopeo umoci)
 PACKAGES_installation=(@base @build @kernel @node @analyzers @office @switch suricata)
