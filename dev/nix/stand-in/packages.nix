@@ -54,7 +54,7 @@ let
     mkdir -p $out/bin
     libraries=${root}/usr/lib/x86_64-linux-gnu
     printf '%s\n' "#!${root}/busybox sh" \
-      "PYTHONHOME=${root}/usr exec $libraries/ld-linux-x86-64.so.2 --library-path $libraries ${root}/usr/bin/${name} \"\$@\"" >$out/bin/${name}
+      "MAGIC=${root}/usr/lib/file/magic PYTHONHOME=${root}/usr exec $libraries/ld-linux-x86-64.so.2 --library-path $libraries ${root}/usr/bin/${name} \"\$@\"" >$out/bin/${name}
     chmod +x $out/bin/${name}
   '';
 
