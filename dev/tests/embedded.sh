@@ -465,13 +465,13 @@ test_upgrade() {
 starter_objects() { kube get networktap/mirror capturepolicy/alerts -o 'jsonpath={.items[*].metadata.uid}'; }
 
 # old_system: /etc of 0.4.0, from a store of its own.
-old_system() (
+old_system() {
   set -e
-  S=$S/old PROGRAMS=$OLD_PROGRAMS
+  local S=$S/old PROGRAMS=$OLD_PROGRAMS
   need_old_release "$S/tree"
   prepare_stand_in >&2
   stand_in_build "$S/tree/dev/nix/stand-in/containers.nix" --attr embedded
-)
+}
 
 has_only_current_images() {
   local image

@@ -17,6 +17,8 @@ readme_command() { grep -m 1 "^$1" "$DEV_DIR/../README.md" | sed 's/ *#.*//'; }
 mkdir "$S/home"
 cp -r "$2" "$S/home/release"
 boot_machine "$1"
+# The container has deleted the links that start the service, and systemctl cannot enable it without any.
+machine_shell 'update-rc.d -f suricata remove; update-rc.d suricata defaults-disabled'
 succeeds "the README's command installs the packages" machine_shell "$(readme_command 'sudo apt install ')"
 equal "its second command is that of the manual" "$(readme_command 'sudo trawl-standalone ')" "$(manual_block 'Set up a sensor')"
 test_setup
