@@ -4,6 +4,10 @@ tiers='core:10 default:30'
 budget=320 whole_budget=900
 needs='root'
 packages='@base @build @kernel logrotate suricata'
-libraries='nextest'
+libraries='nextest installation'
 
-area_kernel() { run_step kernel nextest_of "all()${SHORT:+ - ($KERNEL_LOAD)}" --profile kernel --test kernel; }
+area_kernel() {
+  # The tests of trawl-standalone start trawlctl.
+  set_up "kernel: programs" test_programs
+  run_step kernel nextest_of "all()${SHORT:+ - ($KERNEL_LOAD)}" --profile kernel --test kernel
+}
