@@ -24,6 +24,7 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use trawl_client::Failure;
+use trawl_client::audit::args::LedgerArgs;
 use trawl_client::cli::{ClusterArgs, FileArgs, ImportArgs, UiArgs};
 use trawl_client::output::note;
 use trawl_client::search::describe::visible;
@@ -94,10 +95,7 @@ pub async fn with_files_and_notes<T>(
 /// `trawlctl ui`.
 pub async fn ui(cluster_args: &ClusterArgs, args: UiArgs) -> Result<(), Failure> {
     let Some(path) = args.file.clone() else {
-        if args.ledger.file.as_deref().is_some_and(inputs::can_be_shown) {
-            return Err(Failure::usage("in this command, --file names an audit ledger")
-                .hint("to show a capture or a log, run trawlctl ui FILE"));
-        }
+        refuse_as_ledger(&args.ledger, "to show a capture or a log, run trawlctl ui FILE")?;
         refuse_flags(&args.import)?;
         return trawl_ui::run(cluster_args, args, None).await;
     };
@@ -124,6 +122,14 @@ pub fn packets(path: &Path, report: &mut Report) -> Result<Packets, Failure> {
     let packets = captures::survey(&inputs, true, report)?;
     report.warnings.extend(inputs.warnings());
     packets.ok_or_else(|| Failure::usage("rules need packets, and the file has only a log"))
+}
+
+/// Refuses a capture or a log in the `--file` that names an audit ledger. Searches have a flag of that name for them.
+pub fn refuse_as_ledger(args: &LedgerArgs, instead: &str) -> Result<(), Failure> {
+    match args.file.as_deref().is_some_and(inputs::can_be_shown) {
+        false => Ok(()),
+        true => Err(Failure::usage("in this command, --file names an audit ledger").hint(instead)),
+    }
 }
 
 pub fn refuse_flags(args: &ImportArgs) -> Result<(), Failure> {

@@ -83,12 +83,23 @@ async fn run(cli: Cli) -> Result<(), Failure> {
             CaptureCommand::Describe(args) => resource::describe::<CaptureJob>(cluster_args, &args).await,
             CaptureCommand::Watch(args) => capture::watch(cluster_args, &args.name).await,
             CaptureCommand::Download(args) => download::run(cluster_args, *args).await,
-            CaptureCommand::Handover(args) => trawl_ui::handover::run(cluster_args, *args).await,
+            CaptureCommand::Handover(args) => {
+                let instead =
+                    "a handover needs a sensor; for a capture file, run trawlctl capture report FILE";
+                import::refuse_as_ledger(&args.ledger, instead)?;
+                trawl_ui::handover::run(cluster_args, *args).await
+            }
             CaptureCommand::Verify(args) => verify::run(cluster_args, args).await,
             CaptureCommand::View(args) => view::run(cluster_args, &args).await,
             CaptureCommand::Follow(args) => follow::run(cluster_args, &args).await,
             CaptureCommand::Analyze(args) => analyze::analyze(cluster_args, &args).await,
-            CaptureCommand::Report(args) => trawl_ui::report::run(cluster_args, *args).await,
+            CaptureCommand::Report(args) => {
+                import::refuse_as_ledger(
+                    &args.ledger,
+                    "for a capture file, run trawlctl capture report FILE",
+                )?;
+                trawl_ui::report::run(cluster_args, *args).await
+            }
             CaptureCommand::Delete(args) => capture::delete(cluster_args, &args).await,
             CaptureCommand::LegalHold(args) => capture::legal_hold(cluster_args, args).await,
             CaptureCommand::Adopt(args) => capture::adopt(cluster_args, &args).await,

@@ -472,11 +472,14 @@ async fn file_without_records_is_an_error_that_names_the_cause() {
     ] {
         expect(&desk.ask(&format!("alerts {line}")).await, code, &[cause]);
     }
-    expect(
-        &desk.ask("ui --file x.pcapng").await,
-        2,
-        &["run trawlctl ui FILE"],
-    );
+    for (command, instead) in [
+        ("ui", "run trawlctl ui FILE"),
+        ("capture handover 5f0c9a7e -o x.tar", "needs a sensor"),
+        ("capture report 5f0c9a7e -o x.html", "capture report FILE"),
+    ] {
+        let done = desk.ask(&format!("{command} --file x.pcapng")).await;
+        expect(&done, 2, &["--file names an audit ledger", instead]);
+    }
 }
 
 #[tokio::test]
