@@ -16,6 +16,7 @@ pub mod hunt;
 pub mod lint;
 pub mod login;
 pub mod mirror;
+mod new_file;
 pub mod output;
 pub mod policy;
 pub mod progress;

@@ -11,8 +11,7 @@ use trawl_api::clean;
 use trawl_api::names::LEGAL_HOLD_ANNOTATION;
 
 use super::object::{Kind, Object, elements};
-use crate::Failure;
-use crate::text_file;
+use crate::{Failure, new_file, text_file};
 
 const SCHEMA: &str = "trawl.cluster-backup/v1";
 const MAX_BYTES: usize = 1 << 30;
@@ -41,8 +40,7 @@ impl Backup {
             writeln!(writer)?;
             let file = writer.into_inner()?;
             file.as_file().sync_all()?;
-            file.persist_noclobber(&path)?;
-            File::open(directory)?.sync_all()
+            new_file::publish(file.path(), &path)
         };
         write().map_err(|error: io::Error| match error.kind() {
             io::ErrorKind::AlreadyExists => Failure::usage(format!("{} already exists", path.display()))

@@ -6,9 +6,8 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{FlockOperation, Mode, OFlags};
 use sha2::{Digest, Sha256};
-use tempfile::TempPath;
 
-use crate::Failure;
+use crate::{Failure, new_file};
 
 fn part_path(output: &Path) -> PathBuf {
     let mut path = output.as_os_str().to_owned();
@@ -163,19 +162,7 @@ impl PartFile {
                 .hint(format!("the complete file is {}", self.path.display()))
         };
         self.file.sync_all().map_err(fail)?;
-        let mut part = TempPath::try_from_path(&self.path).map_err(fail)?;
-        part.disable_cleanup(true);
-        part.persist_noclobber(&self.output)
-            .or_else(|_| rename_over_placeholder(&self.path, &self.output))
-            .map_err(fail)?;
-        let directory = self
-            .output
-            .parent()
-            .filter(|parent| !parent.as_os_str().is_empty())
-            .unwrap_or(Path::new("."));
-        // Some file systems cannot sync a directory.
-        let _ = File::open(directory).and_then(|directory| directory.sync_all());
-        Ok(())
+        new_file::publish(&self.path, &self.output).map_err(fail)
     }
 
     /// Removes the file if it is empty.
@@ -190,12 +177,6 @@ impl PartFile {
         // If this fails, the next run finds the wrong hash again.
         let _ = std::fs::remove_file(&self.path);
     }
-}
-
-/// For file systems without exclusive renames and hard links, such as exFAT over FUSE. An empty file reserves the name.
-fn rename_over_placeholder(from: &Path, to: &Path) -> io::Result<()> {
-    File::create_new(to)?;
-    std::fs::rename(from, to).inspect_err(|_| drop(std::fs::remove_file(to)))
 }
 
 fn not_resumable(path: &Path, problem: &str) -> Failure {
@@ -282,16 +263,6 @@ mod tests {
         assert!(part.publish().is_err());
         assert_eq!(std::fs::read(&output).expect("output"), b"precious");
         assert!(path.exists(), "what was fetched is kept");
-    }
-
-    #[test]
-    fn placeholder_becomes_the_file_or_is_removed() {
-        let (_dir, output, path) = place();
-        assert!(rename_over_placeholder(&path, &output).is_err());
-        assert!(!output.exists());
-        std::fs::write(&path, b"abc").expect("write");
-        rename_over_placeholder(&path, &output).expect("rename");
-        assert_eq!(std::fs::read(&output).expect("output"), b"abc");
     }
 
     #[test]
