@@ -115,6 +115,18 @@ fn any_damage_is_counted_or_a_gap() {
 }
 
 #[test]
+fn records_of_any_block_lie_within_it() {
+    // Small lengths, so that most headers are believed.
+    let byte = prop_oneof![8 => Just(0u8), 2 => 0u8..64, 1 => any::<u8>()];
+    let block = proptest::collection::vec(byte, 0..400);
+    proptest!(ProptestConfig::with_cases(2000), |(block in block, has_sections: bool)| {
+        let records = block::records(has_sections, &block);
+        let read: usize = records.map(|(packet, _)| RecordHeader::BYTES + packet.bytes.len()).sum();
+        prop_assert!(read <= block.len());
+    });
+}
+
+#[test]
 fn damaged_block_loses_only_its_packets() {
     let mut host = Host::new();
     let ring = host.start(settings());
