@@ -1,5 +1,5 @@
 # The capture daemon of a sensor that cannot reach its cluster.
-{ machines, testbed, ... }:
+{ machines, program, ... }:
 {
   nodes.sensor = {
     imports = [ machines.sensor ];
@@ -14,7 +14,7 @@
     sensor.wait_for_unit("multi-user.target")
     names = {link.get("address"): link["ifname"] for link in json.loads(sensor.succeed("ip -json link"))}
     mirror, cable = names["52:54:00:13:00:01"], names["52:54:00:13:00:02"]
-    print(sensor.succeed(f"${testbed} scenario capture --interface {mirror} --cable {cable} --mode zero-copy --disk-history"))
+    print(sensor.succeed(f"${program "trawl-testbed"} scenario capture --interface {mirror} --cable {cable} --mode zero-copy --disk-history"))
 
     with subtest("only mirror interfaces are made silent"):
         sensor.succeed(f"ethtool -k {mirror} | grep 'generic-receive-offload: off'", f"ip link show {mirror} | grep NOARP")

@@ -3,13 +3,13 @@
 let
   machines = import ./machines.nix self;
   prelude = import ./prelude.nix pkgs;
-  # An image has the program, but not in its PATH.
-  testbed = "PATH=$PATH:${self.packages.${pkgs.stdenv.hostPlatform.system}.trawl}/bin trawl-testbed";
+  # An image has all programs, but not all in its PATH.
+  program = name: "PATH=$PATH:${self.packages.${pkgs.stdenv.hostPlatform.system}.trawl}/bin ${name}";
 
   runTest =
     name:
     let
-      test = import (./. + "/${name}.nix") { inherit machines pkgs testbed; };
+      test = import (./. + "/${name}.nix") { inherit machines pkgs program; };
     in
     pkgs.testers.runNixOSTest {
       name = "trawl-${name}";
