@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-about="an appliance with a real k3s, as a container: no management link, restarts, a rollback, a restore, a proxy, a second node, an update of 0.4.0"
+about="an appliance with a real k3s, as a container: no management link, restarts, a rollback, a restore, a proxy, a second node, an upgrade from 0.4.0"
 tiers='full:100'
 whole_budget=3000
 needs='root go'

@@ -66,3 +66,6 @@ eventually() {
   done
   return 1
 }
+
+# readme_command CHECKOUT START: the first line of its README that begins so, without the comment.
+readme_command() { grep -m 1 "^$2" "$1/README.md" | sed 's/ *#.*//' | grep . || die "the README has no line that begins with '$2'"; }

@@ -51,7 +51,7 @@ as_user() {
 # as_printed START [WRAPPER]: the README's line that begins so. Its output is shown as it comes, because it takes long.
 as_printed() {
   local command
-  command=$(grep -m 1 "^$1" "$CHECKOUT/README.md") || die "the README has no line that begins with '$1'"
+  command=$(readme_command "$CHECKOUT" "$1")
   if "${@:2}" as_user "$command"; then pass "$command"; else fail "$command" "exit $?"; fi
   empty "it leaves no file of root in the user's home" find "$ROOT/home/user" -uid 0 -print -quit
 }

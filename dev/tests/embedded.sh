@@ -423,10 +423,10 @@ test_firewall() {
 is_port_open() { on_laptop socat -u /dev/null "TCP:$SENSOR_ADDRESS:$1,connect-timeout=3" 2>/dev/null; }
 wait_for_status_line() { wait_for 60 "'$1' in the status" "$SENSOR" status_has -F "$1"; }
 
-# The state and the trawl.json of 0.4.0 go through an update.
+# The state and the trawl.json of 0.4.0 go through an upgrade.
 test_upgrade() {
   local system objects harmless old_mark old_alert started
-  system=$(old_system)
+  system=$(build_old_system)
   power_off $AGENT; power_off "$SENSOR"
   rm -rf --one-file-system "${S:?}/$SENSOR/var"
   sensor_configuration '.history.size = "0" | .policy += {archiveFlows: true, flowHistoryOnDisk: true}' | configure_container "$SENSOR"
@@ -464,8 +464,8 @@ test_upgrade() {
 }
 starter_objects() { kube get networktap/mirror capturepolicy/alerts -o 'jsonpath={.items[*].metadata.uid}'; }
 
-# old_system: /etc of 0.4.0, from a store of its own.
-old_system() {
+# build_old_system: /etc of 0.4.0, from a store of its own. Call it in a subshell, because it exports the settings of that store.
+build_old_system() {
   set -e
   local S=$S/old PROGRAMS=$OLD_PROGRAMS
   need_old_release "$S/tree"

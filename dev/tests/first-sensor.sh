@@ -12,15 +12,14 @@ need_root
 S=$(mktemp -d -p /var/tmp)
 trap remove_machine EXIT
 
-readme_command() { grep -m 1 "^$1" "$DEV_DIR/../README.md" | sed 's/ *#.*//'; }
+install=$(readme_command "$DEV_DIR/.." 'sudo apt install ')
+setup=$(readme_command "$DEV_DIR/.." 'sudo trawl-standalone ')
 
 mkdir "$S/home"
 cp -r "$2" "$S/home/release"
 boot_machine "$1"
-# The container has deleted the links that start the service, and systemctl cannot enable it without any.
-machine_shell 'update-rc.d -f suricata remove; update-rc.d suricata defaults-disabled'
-succeeds "the README's command installs the packages" machine_shell "$(readme_command 'sudo apt install ')"
-equal "its second command is that of the manual" "$(readme_command 'sudo trawl-standalone ')" "$(manual_block 'Set up a sensor')"
+succeeds "the README's command installs the packages" machine_shell "$install"
+equal "its second command is that of the manual" "$setup" "$(manual_block 'Set up a sensor')"
 test_setup
 echo "$PASSED passed, $FAILED failed"
 [ "$FAILED" = 0 ]
