@@ -29,12 +29,12 @@ const MAX_LOAD: f64 = 0.5;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, clap::ValueEnum)]
 #[serde(rename_all = "camelCase")]
 pub enum Contender {
-    /// As recommended: on a mirror interface, with Suricata on a feed that cuts encrypted bulk.
+    /// On a mirror interface, with Suricata on a feed that has the defaults.
     #[value(skip)]
     Trawl,
-    /// The same without the cut, which is the default of the API.
-    Uncut,
-    /// As the Debian package starts it: beside a Suricata that reads the interface itself.
+    /// The same, but the feed cuts encrypted bulk.
+    Cut,
+    /// Without --mirror: beside a Suricata that reads the interface itself.
     Package,
     /// The programs of --before, in the same set-up.
     Before,
@@ -82,8 +82,8 @@ impl Contender {
     pub fn name(self) -> &'static str {
         match self {
             Self::Trawl => "Trawl",
-            Self::Uncut => "Trawl without the cut",
-            Self::Package => "Trawl as packaged",
+            Self::Cut => "Trawl with the cut",
+            Self::Package => "Trawl on a shared interface",
             Self::Before => "earlier Trawl",
             Self::PcapLogAlerts => "pcap-log alerts",
             Self::PcapLogBypass => "pcap-log alerts with bypass",
@@ -92,7 +92,7 @@ impl Contender {
     }
 
     pub fn is_trawl(self) -> bool {
-        matches!(self, Self::Trawl | Self::Uncut | Self::Package | Self::Before)
+        matches!(self, Self::Trawl | Self::Cut | Self::Package | Self::Before)
     }
 
     /// Also returns the link, which has the files and Trawl's daemon.

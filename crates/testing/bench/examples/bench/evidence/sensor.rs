@@ -73,7 +73,7 @@ impl Sensor {
             "-i",
             &setup.network.near,
         ];
-        feed.extend(matches!(contender, Contender::Trawl | Contender::Before).then_some("--cut-encrypted"));
+        feed.extend((contender == Contender::Cut).then_some("--cut-encrypted"));
         feed.push("--");
         let around: [&[&str]; 2] = match trawl.is_mirror {
             true => [&feed, &ON_FEED],
