@@ -144,7 +144,7 @@ pub async fn wait_until<T: std::fmt::Debug>(
     read: impl AsyncFnMut() -> Result<T>,
     done: impl Fn(&T) -> bool,
 ) -> Result<T> {
-    let wait = Wait::new(what).within(within).every(Duration::from_millis(100));
+    let wait = Wait::new(what).within(within);
     wait.until(read, |last| last.as_ref().is_ok_and(&done)).await?
 }
 
